@@ -17,8 +17,8 @@ type Version struct {
 
 // SSHKey is the public key that the manager uses to log in to rescue systems.
 type SSHKey struct {
-	Public string `json:"public" doc:"as a line of authorized_keys"`
-	SHA256 string `json:"sha256" doc:"fingerprint as ssh-keygen and the Cloud show it: SHA256:…"`
+	Public string `json:"public" doc:"in authorized_keys format"`
+	SHA256 string `json:"sha256" doc:"fingerprint as shown by ssh-keygen and Hetzner Cloud: SHA256:…"`
 	MD5    string `json:"md5" doc:"fingerprint as Robot shows it: aa:bb:…"`
 }
 
@@ -26,7 +26,7 @@ type SSHKey struct {
 type VSwitch struct {
 	ID           string    `json:"id"`
 	Account      Ref       `json:"account"`
-	ProviderID   string    `json:"providerID" doc:"Robot's number"`
+	ProviderID   string    `json:"providerID" doc:"vSwitch ID in Robot"`
 	Name         string    `json:"name"`
 	VLAN         int       `json:"vlan" doc:"4000 to 4091"`
 	MissingSince time.Time `json:"missingSince,omitzero" doc:"when its account stopped listing it"`
@@ -46,16 +46,16 @@ type AuditEvent struct {
 // EventFilter selects events. Zero fields match everything; the default page size is 100.
 type EventFilter struct {
 	Subject string `query:"subject" doc:"server, cluster, account, …"`
-	Target  string `query:"target" doc:"id of the subject; a server, cluster or account can also be given by name, and so can a rule if subject is rule"`
+	Target  string `query:"target" doc:"id of the subject; names work for servers, clusters and accounts, and for rules if subject is rule"`
 	Limit   int    `query:"limit" minimum:"1" maximum:"1000" default:"100"`
 	Before  string `query:"before" doc:"id of the last event on the previous page"`
 }
 
 // AddressCheck is the result of one check of the manager's public address.
 type AddressCheck struct {
-	What    string `json:"what" doc:"what was checked, such as: It is an HTTPS address"`
+	What    string `json:"what" doc:"description of the check"`
 	Problem string `json:"problem,omitempty" doc:"why the check failed; absent: it passed"`
-	Hint    string `json:"hint,omitempty" doc:"what to do about it"`
+	Hint    string `json:"hint,omitempty" doc:"how to fix it"`
 	Warning bool   `json:"warning,omitempty" doc:"servers may work despite the problem"`
 }
 

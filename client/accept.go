@@ -7,13 +7,13 @@ import (
 
 // Accept is the request for AcceptRunning and PreviewAccept. It selects the layer that gets the patches.
 type Accept struct {
-	Layer string `json:"layer,omitempty" enum:"cluster,role,server" doc:"layer that gets the patch; absent: the widest layer whose nodes all run the same settings"`
+	Layer string `json:"layer,omitempty" enum:"cluster,role,server" doc:"layer to save the patch in; absent: the broadest layer whose nodes all run the same config"`
 }
 
 // Accepted describes how a node's running config differs from its settings, and the patches that record the difference.
 type Accepted struct {
 	Server   Ref             `json:"server"`
-	Layers   []AcceptedLayer `json:"layers" nullable:"false" doc:"layers that the patches fit into; they go into the first"`
+	Layers   []AcceptedLayer `json:"layers" nullable:"false" doc:"layers that can hold the patches; the first is used"`
 	Patches  []Patch         `json:"patches" nullable:"false" doc:"empty if there is nothing to accept"`
 	Settings []string        `json:"settings" nullable:"false" doc:"each accepted change, from the configured to the running value"`
 	Left     []string        `json:"left,omitempty" doc:"differences that no patch covers, with the reason"`
@@ -22,7 +22,7 @@ type Accepted struct {
 // AcceptedLayer is a layer that can take the patches without changing any node.
 type AcceptedLayer struct {
 	LayerRef
-	Nodes int `json:"nodes" doc:"number of nodes in this layer; all run the same settings"`
+	Nodes int `json:"nodes" doc:"number of nodes in this layer; all run the same config"`
 }
 
 // AcceptRunning adds the drift of a node's running config to its settings, as a patch. The node is not changed.

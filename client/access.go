@@ -10,10 +10,10 @@ import (
 // the cluster's CAs are rotated.
 type Access struct {
 	Opens string    `json:"opens" enum:"talos,kubernetes"`
-	For   string    `json:"for" doc:"who uses it"`
-	By    string    `json:"by" doc:"who fetched it"`
-	As    []string  `json:"as" doc:"roles of Talos, or groups of Kubernetes"`
-	At    time.Time `json:"at" doc:"when it was handed out"`
+	For   string    `json:"for" doc:"who it was issued to"`
+	By    string    `json:"by" doc:"who requested it"`
+	As    []string  `json:"as" doc:"Talos roles or Kubernetes groups"`
+	At    time.Time `json:"at" doc:"when it was issued"`
 	Until time.Time `json:"until"`
 
 	Certificate string `json:"certificate,omitempty" doc:"SHA-256 of the client certificate in the file, hex"`
@@ -22,20 +22,20 @@ type Access struct {
 // NewAccess is the request for GiveAccess: the API, holder, roles and lifetime of a talosconfig or kubeconfig.
 type NewAccess struct {
 	Opens     string   `json:"opens" enum:"talos,kubernetes"`
-	For       string   `json:"for,omitempty" doc:"who uses it. For kubernetes, this is the user name"`
+	For       string   `json:"for,omitempty" doc:"who it is issued to; for kubernetes, the user name"`
 	As        []string `json:"as,omitempty" doc:"Talos roles, such as os:reader (default: os:admin), or Kubernetes groups"`
-	Lasts     string   `json:"lasts,omitempty" doc:"how long it is valid, such as 12h or 30d; a year by default"`
+	Lasts     string   `json:"lasts,omitempty" doc:"lifetime, such as 12h or 30d; one year by default"`
 	Endpoints []string `json:"endpoints,omitempty" doc:"endpoints of a talosconfig; the control planes by default"`
 	Nodes     []string `json:"nodes,omitempty" doc:"default nodes of talosctl; a control plane by default"`
 
-	Rights    string `json:"rights,omitempty" enum:"view,edit,admin" doc:"what a kubeconfig may do; the manager makes the binding"`
-	Namespace string `json:"namespace,omitempty" doc:"where the rights apply; the whole cluster by default. edit needs one"`
+	Rights    string `json:"rights,omitempty" enum:"view,edit,admin" doc:"role of a kubeconfig; the manager creates the RBAC binding"`
+	Namespace string `json:"namespace,omitempty" doc:"namespace of the role, required for edit; cluster-wide by default"`
 }
 
 // GivenAccess holds a newly issued talosconfig or kubeconfig.
 type GivenAccess struct {
 	Config string `json:"config" doc:"talosconfig or kubeconfig, YAML"`
-	File   string `json:"file,omitempty" doc:"a name for the file, such as prod-anna.yaml"`
+	File   string `json:"file,omitempty" doc:"suggested file name, such as prod-anna.yaml"`
 }
 
 // Accesses lists the talosconfigs and kubeconfigs issued for a cluster, newest first.

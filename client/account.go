@@ -19,8 +19,8 @@ type Account struct {
 	Name      string    `json:"name"`
 	Provider  string    `json:"provider" enum:"hetzner_cloud,hetzner_robot,manual"`
 	User      string    `json:"user,omitempty" doc:"Robot webservice user; its password is not shown"`
-	Servers   int       `json:"servers" doc:"number of servers that it lists"`
-	Problem   string    `json:"problem,omitempty" doc:"why the last check or sync failed; absent if it did not"`
+	Servers   int       `json:"servers" doc:"number of servers in the account"`
+	Problem   string    `json:"problem,omitempty" doc:"error of the last check or sync; absent on success"`
 	CreatedAt time.Time `json:"createdAt"`
 	CheckedAt time.Time `json:"checkedAt,omitzero"`
 	SyncedAt  time.Time `json:"syncedAt,omitzero"`
@@ -50,17 +50,17 @@ type Budget struct {
 	Calls         int       `json:"calls" doc:"number of calls allowed in a window"`
 	WindowSeconds int       `json:"windowSeconds"`
 	Left          int       `json:"left" doc:"number of calls available now"`
-	Evenly        bool      `json:"evenly,omitempty" doc:"used calls are refilled one by one; absent: all at once, at the end of the window"`
-	BackAt        time.Time `json:"backAt,omitzero" doc:"when all calls are available again; absent: none is used"`
+	Evenly        bool      `json:"evenly,omitempty" doc:"the limit refills gradually; absent: it resets at the end of the window"`
+	BackAt        time.Time `json:"backAt,omitzero" doc:"when the limit is fully replenished; absent: no calls used"`
 }
 
 // Synced lists, by name, the servers that a sync of an account changed.
 type Synced struct {
 	Account Ref      `json:"account"`
-	Added   []string `json:"added,omitempty" doc:"servers that are new"`
+	Added   []string `json:"added,omitempty" doc:"new servers"`
 	Changed []string `json:"changed,omitempty" doc:"servers whose name, status or addresses changed"`
 	Back    []string `json:"back,omitempty" doc:"servers that were missing and are listed again"`
-	Missing []string `json:"missing,omitempty" doc:"servers that are not listed any more; they are kept"`
+	Missing []string `json:"missing,omitempty" doc:"servers that are no longer listed; their records are kept"`
 	Error   *Error   `json:"error,omitempty" doc:"why this account was not synced"`
 }
 

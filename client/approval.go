@@ -7,20 +7,20 @@ import (
 
 // ApprovalChange is the request for SetApproval.
 type ApprovalChange struct {
-	Required bool `json:"required" doc:"what loses data or takes a control plane away needs a second person's yes"`
+	Required bool `json:"required" doc:"operations that delete data or remove a control plane require approval"`
 }
 
 // Approval is whether a cluster requires a second person's yes.
 type Approval struct {
 	ApprovalChange
-	Administrators []string `json:"administrators,omitempty" doc:"the people who may say yes to everything"`
-	Warnings       []string `json:"warnings,omitempty" doc:"what keeps approvals from working"`
+	Administrators []string `json:"administrators,omitempty" doc:"users who can approve any operation"`
+	Warnings       []string `json:"warnings,omitempty" doc:"problems that prevent approvals"`
 }
 
 // PendingApproval is the yes that an operation waits for.
 type PendingApproval struct {
-	Requester string   `json:"requester" doc:"the person who asks, and whose yes does not count"`
-	Approvers []string `json:"approvers,omitempty" doc:"the people who may say yes"`
+	Requester string   `json:"requester" doc:"user who requested the operation and cannot approve it"`
+	Approvers []string `json:"approvers,omitempty" doc:"users who can approve"`
 	Own       bool     `json:"own,omitempty" doc:"you are the requester"`
 }
 
@@ -36,7 +36,7 @@ func (c *Client) SetApproval(ctx context.Context, cluster string, required bool)
 
 // AloneReason is the request for ContinueAlone.
 type AloneReason struct {
-	Reason string `json:"reason" doc:"why it cannot wait for a second person, in at most 500 characters; all others read it"`
+	Reason string `json:"reason" doc:"reason for the break-glass override, up to 500 characters; visible to other users"`
 }
 
 // ContinueAlone lets an operation of yours go on without the second person that it waits for. All others are told.

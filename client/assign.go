@@ -22,7 +22,7 @@ type ServerRole struct {
 // AssignResult is the result of AssignServers.
 type AssignResult struct {
 	Cluster  Ref              `json:"cluster" doc:"in a dry run, a new cluster has no id"`
-	Endpoint string           `json:"endpoint" doc:"of the Kubernetes API"`
+	Endpoint string           `json:"endpoint" doc:"Kubernetes API endpoint"`
 	Servers  []AssignedServer `json:"servers" doc:"in the order of the request"`
 }
 
@@ -32,7 +32,7 @@ type AssignedServer struct {
 	Role         string `json:"role"`
 	Hostname     string `json:"hostname" doc:"name of the node"`
 	HostnameNote string `json:"hostnameNote,omitempty" doc:"warning if the saved node name differs from the server's name"`
-	PrivateIP    string `json:"privateIP,omitempty" doc:"address in the private network of the cluster"`
+	PrivateIP    string `json:"privateIP,omitempty" doc:"address in the cluster's private network"`
 }
 
 // AssignServers adds servers to a cluster, each with a role, a unique node name and an unused private address. It installs

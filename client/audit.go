@@ -11,34 +11,34 @@ import (
 
 // AuditEntry is an entry of the audit log. Exports, webhooks and syslog carry the same JSON. Names are those of that time.
 type AuditEntry struct {
-	Seq int64     `json:"seq" doc:"counts from 1 without gaps"`
-	ID  string    `json:"id" doc:"unique, also across a restore of the database"`
+	Seq int64     `json:"seq" doc:"sequence number, starting at 1 without gaps"`
+	ID  string    `json:"id" doc:"unique, even across database restores"`
 	At  time.Time `json:"at"`
 
-	Person   string `json:"person,omitempty" doc:"the person or the owner of the token; also policy, machine or talos-manager; absent: unknown"`
+	Person   string `json:"person,omitempty" doc:"user or token owner; or policy, machine or talos-manager; absent: unknown"`
 	PersonID string `json:"personId,omitempty"`
-	Role     string `json:"role,omitempty" doc:"in the entry's cluster"`
+	Role     string `json:"role,omitempty" doc:"role in the entry's cluster"`
 	Login    string `json:"login,omitempty" doc:"password, token or single sign-on"`
 	Token    string `json:"token,omitempty" doc:"name of the token"`
 	Address  string `json:"address,omitempty"`
-	Way      string `json:"way" doc:"page, api, command, kubeconfig, or manager for work without a request"`
+	Way      string `json:"way" doc:"source: page, api, command, kubeconfig, or manager for background work"`
 	Program  string `json:"program,omitempty" doc:"the User-Agent of the request"`
-	Request  string `json:"request,omitempty" doc:"shared by the entries of one request"`
+	Request  string `json:"request,omitempty" doc:"request ID, shared by all its entries"`
 
 	Action    string `json:"action" doc:"like rule.create; or the id of a route, like create-rule, if the request wrote no event"`
 	Result    string `json:"result" doc:"done, refused, failed, or unknown if the manager stopped during the request"`
-	Kind      string `json:"kind,omitempty" doc:"of the object: server, cluster, person, …"`
+	Kind      string `json:"kind,omitempty" doc:"object kind: server, cluster, person, …"`
 	Object    string `json:"object,omitempty"`
 	ObjectID  string `json:"objectId,omitempty"`
 	Cluster   string `json:"cluster,omitempty"`
 	ClusterID string `json:"clusterId,omitempty"`
 
 	Operation string            `json:"operation,omitempty" doc:"id of the operation that the entry belongs to"`
-	Outcome   string            `json:"outcome,omitempty" doc:"of the operation: requested; at its end succeeded, failed or cancelled"`
-	Options   map[string]string `json:"options,omitempty" doc:"of a requested operation, with secrets hidden"`
+	Outcome   string            `json:"outcome,omitempty" doc:"operation outcome: requested, then succeeded, failed or cancelled"`
+	Options   map[string]string `json:"options,omitempty" doc:"options of a requested operation, with secrets redacted"`
 
 	Text    string        `json:"text"`
-	Mark    string        `json:"mark,omitempty" doc:"who approved, or why nobody did"`
+	Mark    string        `json:"mark,omitempty" doc:"the approver, or why there was none"`
 	Changes []AuditChange `json:"changes,omitempty"`
 }
 
@@ -51,9 +51,9 @@ type AuditChange struct {
 
 // AuditFilter selects entries of the audit log. Zero fields match everything.
 type AuditFilter struct {
-	Person  string    `query:"person" doc:"name of a person or token"`
-	Action  string    `query:"action" doc:"like rule.create, or rule. for all that begin with it"`
-	Cluster string    `query:"cluster" doc:"name or id, also of a deleted cluster"`
+	Person  string    `query:"person" doc:"name of a user or token"`
+	Action  string    `query:"action" doc:"an action such as rule.create, or a prefix such as rule."`
+	Cluster string    `query:"cluster" doc:"name or id; deleted clusters included"`
 	Way     string    `query:"way" enum:"page,api,command,kubeconfig,manager"`
 	Result  string    `query:"result" enum:"done,refused,failed,unknown"`
 	Search  string    `query:"search" maxLength:"200" doc:"part of the text, object, address, request, operation, options, mark or changes"`

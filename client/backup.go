@@ -9,15 +9,15 @@ import (
 
 // BackupPlan defines where a cluster's backups are stored, who can decrypt them, and how long they are kept.
 type BackupPlan struct {
-	To        string `json:"to,omitempty" doc:"a folder on the manager's machine, or https://HOST/BUCKET/FOLDER of S3-compatible storage; empty: no backups"`
-	Region    string `json:"region,omitempty" doc:"region of the storage, if it needs one"`
-	KeyID     string `json:"keyId,omitempty" doc:"ID of the access key of the storage"`
-	Secret    string `json:"secret,omitempty" flag:"-" doc:"secret of the access key. It is never shown; if absent, the previous one is kept"`
-	Recipient string `json:"recipient,omitempty" doc:"who can read the backups: the public key of age-keygen, or an SSH key"`
-	Every     string `json:"every,omitempty" doc:"interval between backups, such as 6h or 1d; empty: only on request"`
+	To        string `json:"to,omitempty" doc:"a directory on the manager's host, or https://HOST/BUCKET/PREFIX for S3-compatible storage; empty: no backups"`
+	Region    string `json:"region,omitempty" doc:"storage region, if required"`
+	KeyID     string `json:"keyId,omitempty" doc:"access key ID for the storage"`
+	Secret    string `json:"secret,omitempty" flag:"-" doc:"secret access key. It is never shown; omit it to keep the current one"`
+	Recipient string `json:"recipient,omitempty" doc:"age or SSH public key to encrypt the backups to"`
+	Every     string `json:"every,omitempty" doc:"interval between backups, such as 6h or 1d; empty: on demand only"`
 	Keep      int    `json:"keep,omitempty" minimum:"0" doc:"number of backups to keep; 0: all"`
 	KeepFor   string `json:"keepFor,omitempty" doc:"how long to keep a backup, such as 90d; empty: no limit. The newest is always kept"`
-	Warning   string `json:"warning,omitempty" flag:"-" readOnly:"true" doc:"what you must ensure so that all backups are available when needed"`
+	Warning   string `json:"warning,omitempty" flag:"-" readOnly:"true" doc:"action needed to keep all backups available"`
 }
 
 // Backup is an encrypted file with everything needed to restore a cluster. Only its recipient can decrypt it.
@@ -27,10 +27,10 @@ type Backup struct {
 	To       string    `json:"to" doc:"where it is stored"`
 	At       time.Time `json:"at"`
 	Revision int64     `json:"revision" doc:"etcd revision; higher is newer"`
-	Source   string    `json:"source" doc:"the member of etcd that wrote the snapshot"`
+	Source   string    `json:"source" doc:"etcd member that the snapshot was taken from"`
 	Members  []string  `json:"members" doc:"etcd members at that time"`
 	Size     int64     `json:"size" doc:"file size in bytes"`
-	SHA256   string    `json:"sha256" doc:"checksum of the file; empty, like revision, source and members, if the manager has found the file but has no record of it"`
+	SHA256   string    `json:"sha256" doc:"file checksum; empty, like revision, source and members, if the manager found the file but has no record of it"`
 	Drill    *Drill    `json:"drill,omitempty" doc:"the last restore test of this backup, if any"`
 }
 
@@ -55,7 +55,7 @@ type Drill struct {
 	Why        string      `json:"why,omitempty" maxLength:"2000" doc:"why it did not pass"`
 	Nodes      int         `json:"nodes,omitempty" minimum:"0" doc:"number of nodes in the restored cluster"`
 	Namespaces int         `json:"namespaces,omitempty" minimum:"0"`
-	Secrets    int         `json:"secrets,omitempty" minimum:"0" doc:"number of secrets; all of them could be decrypted"`
+	Secrets    int         `json:"secrets,omitempty" minimum:"0" doc:"number of Secrets, all decrypted successfully"`
 }
 
 // BackupPlan returns a cluster's backup plan.

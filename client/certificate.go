@@ -15,17 +15,17 @@ type NewCertificate struct {
 
 // Certificate is a client certificate of 30 minutes, with all else that a talosconfig or kubeconfig needs but the private key.
 type Certificate struct {
-	Cluster     string    `json:"cluster" doc:"its name"`
+	Cluster     string    `json:"cluster" doc:"cluster name"`
 	Certificate string    `json:"certificate" doc:"PEM"`
-	User        string    `json:"user" doc:"its common name"`
-	As          string    `json:"as" doc:"the role of Talos, or the group of Kubernetes"`
+	User        string    `json:"user" doc:"common name of the certificate"`
+	As          string    `json:"as" doc:"Talos role or Kubernetes group"`
 	At          time.Time `json:"at" doc:"when it was signed, by the manager's clock"`
 	Until       time.Time `json:"until"`
 
 	Authorities string   `json:"authorities" doc:"the CAs of the API, PEM; two during a rotation"`
-	Endpoints   []string `json:"endpoints" doc:"the URL of Kubernetes, or the addresses of the control planes"`
+	Endpoints   []string `json:"endpoints" doc:"Kubernetes API URL, or the control plane addresses"`
 	Nodes       []string `json:"nodes,omitempty" doc:"default nodes of talosctl"`
-	Warnings    []string `json:"warnings,omitempty" doc:"why the cluster may refuse it, such as a wrong clock"`
+	Warnings    []string `json:"warnings,omitempty" doc:"why the cluster may reject it, such as clock skew"`
 }
 
 // IssueCertificate has the manager sign a public key, with the caller's rights in the cluster. The call is recorded in the audit
@@ -47,7 +47,7 @@ const (
 type RemainingAccess struct {
 	Cluster string    `json:"cluster"`
 	Holder  string    `json:"holder"`
-	Through string    `json:"through" enum:"keys,file,manifests" doc:"keys of the CAs that the holder could have copied, a talosconfig or kubeconfig, or the join token and Secrets in Talos' manifests"`
+	Through string    `json:"through" enum:"keys,file,manifests" doc:"CA keys that the holder could have copied, a talosconfig or kubeconfig, or the join token and Secrets in the Talos manifests"`
 	Opens   []string  `json:"opens" doc:"talos, kubernetes, or both"`
 	As      string    `json:"as" doc:"keys: the holder's role in the manager; otherwise the certificate's roles or groups"`
 	Left    time.Time `json:"left,omitzero" doc:"keys: when the holder lost the role; manifests: when the last certificate expired"`

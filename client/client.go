@@ -50,21 +50,21 @@ type Client struct {
 // List is a page of records. On routes with paging, Total is the number of records that match the filter.
 type List[T any] struct {
 	Items []T `json:"items" nullable:"false"`
-	Total int `json:"total,omitempty" doc:"number of records on all pages; only on routes with paging"`
+	Total int `json:"total,omitempty" doc:"total across all pages; only on paginated routes"`
 }
 
 // Ref identifies a record by its permanent ID and its display name.
 type Ref struct {
 	ID    string `json:"id" doc:"20 characters of 0-9a-v"`
 	Name  string `json:"name,omitempty"`
-	UseID bool   `json:"useID,omitempty" doc:"name it by its id in commands and routes, because its name may mean another server"`
+	UseID bool   `json:"useID,omitempty" doc:"the name is ambiguous: use the id in commands and routes"`
 }
 
 // New returns a client. It validates the URL but does not connect.
 func New(o Options) (*Client, error) {
 	base, err := url.Parse(strings.TrimRight(o.URL, "/"))
 	if err != nil || base.Host == "" || base.Scheme != "http" && base.Scheme != "https" {
-		return nil, &Error{Kind: Invalid, Message: fmt.Sprintf("%q is not the address of a manager", o.URL), Hint: "write it as https://talos-manager.example.com"}
+		return nil, &Error{Kind: Invalid, Message: fmt.Sprintf("%q is not a valid manager URL", o.URL), Hint: "use a URL such as https://talos-manager.example.com"}
 	}
 	if o.HTTP == nil {
 		o.HTTP = &http.Client{}
@@ -169,17 +169,17 @@ func (c *Client) transportError(ctx context.Context, err error) error {
 	if errors.Is(err, http.ErrSchemeMismatch) {
 		plain := *c.base
 		plain.Scheme = "http"
-		return &Error{Kind: Invalid, Message: "the manager at " + c.base.String() + " speaks HTTP, not HTTPS", Hint: "write " + plain.String() + ", or give the manager a certificate (TLS_CERT, TLS_KEY)", Err: err}
+		return &Error{Kind: Invalid, Message: "the manager at " + c.base.String() + " serves HTTP, not HTTPS", Hint: "use " + plain.String() + ", or enable TLS on the manager (TLS_CERT, TLS_KEY)", Err: err}
 	}
 	var urlErr *url.Error
 	if errors.As(err, &urlErr) {
 		err = urlErr.Err
 	}
-	return &Error{Kind: Unavailable, Message: "the manager at " + c.base.String() + " does not answer: " + err.Error(), Hint: "is it running, and is the address right?", Err: err}
+	return &Error{Kind: Unavailable, Message: "the manager at " + c.base.String() + " is unreachable: " + err.Error(), Hint: "check that it is running and that the URL is correct", Err: err}
 }
 
 func (c *Client) decodeError(method, path string, err error) error {
-	return &Error{Kind: Internal, Message: fmt.Sprintf("%s %s: the answer is not what this client knows: %v", method, c.base.String()+path, err), Hint: "compare the versions of client and server: talos-manager version", Err: err}
+	return &Error{Kind: Internal, Message: fmt.Sprintf("%s %s: unexpected response: %v", method, c.base.String()+path, err), Hint: "compare the client and server versions: talos-manager version", Err: err}
 }
 
 // apiPath formats the path of a route, escaping the arguments.

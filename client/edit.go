@@ -9,18 +9,18 @@ import (
 // Trial is a machine config that a node runs temporarily. The node reverts it unless it is confirmed.
 type Trial struct {
 	Until time.Time `json:"until"`
-	Patch string    `json:"patch,omitempty" doc:"the patch on trial; it is saved if the node keeps it"`
+	Patch string    `json:"patch,omitempty" doc:"the patch applied in try mode; saved if the node keeps it"`
 	Layer string    `json:"layer,omitempty" doc:"the layer that it is saved to, such as cluster/prod"`
 }
 
 // ConfigEdit is the request for EditMachineConfig: a machine config before and after editing.
 type ConfigEdit struct {
-	From   string `json:"from" minLength:"1" doc:"the machine config as it was read, without secrets"`
+	From   string `json:"from" minLength:"1" doc:"the original machine config, without secrets"`
 	To     string `json:"to" minLength:"1" doc:"the edited machine config; [secret] keeps a secret unchanged"`
-	Why    string `json:"why,omitempty" doc:"reason; the history shows it"`
+	Why    string `json:"why,omitempty" doc:"reason to record in the history"`
 	DryRun bool   `json:"dryRun,omitempty" doc:"only return the resulting patches"`
 	// NextInstall has the same meaning as in LayerSave.
-	NextInstall bool `json:"nextInstall,omitempty" doc:"save it for the next install: it would break the running node, which keeps its config"`
+	NextInstall bool `json:"nextInstall,omitempty" doc:"save a change that would break the running node for its next install; it keeps its config"`
 }
 
 // EditMachineConfig saves edits of a server's machine config as patches in the server's layer. It returns the patches, or none

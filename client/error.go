@@ -29,13 +29,13 @@ const (
 type Error struct {
 	Status    int                `json:"-"` // HTTP status; 0 if there was no response
 	Kind      Kind               `json:"kind" enum:"invalid,not-found,conflict,forbidden,unauthorized,exhausted,unavailable,refused,internal"`
-	Message   string             `json:"message" doc:"what went wrong, and with what"`
+	Message   string             `json:"message" doc:"what went wrong"`
 	Hint      string             `json:"hint,omitempty" doc:"what to do next"`
 	Way       string             `json:"way,omitempty" doc:"a request field that would make the request succeed if set to true: modernise, nextInstall, yes"`
 	Places    []Place            `json:"places,omitempty" doc:"locations in patches that the message mentions, in order"`
-	Ambiguous *ResolvedName      `json:"ambiguous,omitempty" doc:"a name in the request that means several servers, with these servers"`
+	Ambiguous *ResolvedName      `json:"ambiguous,omitempty" doc:"an ambiguous name in the request, with the servers that match it"`
 	Problems  []ExtensionProblem `json:"problems,omitempty" doc:"all errors and warnings of an uploaded extension"`
-	Refusals  []FileProblem      `json:"refusals,omitempty" doc:"all mistakes in the files of a refused apply"`
+	Refusals  []FileProblem      `json:"refusals,omitempty" doc:"all errors in the files of a rejected apply"`
 	Err       error              `json:"-"` // client-side cause; may be nil
 }
 
@@ -63,14 +63,14 @@ func (c *Client) responseError(resp *http.Response) error {
 	if line := strings.TrimSpace(string(text)); line != "" && len(line) < 200 && !strings.Contains(line, "<") {
 		e.Message += ": " + line
 	}
-	e.Hint = "this answer is not from a manager: check the address, and proxies in between"
+	e.Hint = "the response is not from a manager: check the URL and any proxies"
 	if resp.StatusCode == http.StatusRequestEntityTooLarge {
 		e.Kind = Invalid
-		e.Hint = "a proxy in front of the manager takes no request of this size. Allow more there: nginx has client_max_body_size for it, " +
-			"an ingress the annotation nginx.ingress.kubernetes.io/proxy-body-size"
+		e.Hint = "the request is too large for a proxy in front of the manager. Raise its limit: client_max_body_size in nginx, or " +
+			"the ingress annotation nginx.ingress.kubernetes.io/proxy-body-size"
 	}
 	if resp.StatusCode == http.StatusBadRequest && strings.Contains(string(text), "HTTP request to an HTTPS server") { // the text that net/http sends
-		e.Kind, e.Message, e.Hint = Invalid, "the manager at "+c.base.String()+" speaks HTTPS, not HTTP", "write https:// instead of http://"
+		e.Kind, e.Message, e.Hint = Invalid, "the manager at "+c.base.String()+" serves HTTPS, not HTTP", "use https:// instead of http://"
 	}
 	return e
 }

@@ -10,13 +10,13 @@ import (
 type Etcd struct {
 	At       time.Time `json:"at"`
 	Problems []string  `json:"problems,omitempty" doc:"problems with their remedies, most urgent first; absent: none"`
-	Notes    []string  `json:"notes,omitempty" doc:"notes about healthy members: one joins, or catches up"`
+	Notes    []string  `json:"notes,omitempty" doc:"notes about healthy members that are joining or catching up"`
 	EtcdHealth
 }
 
 // EtcdMemberRef names a member of etcd.
 type EtcdMemberRef struct {
-	Member string `json:"member,omitempty" doc:"its hostname, its server or its ID"`
+	Member string `json:"member,omitempty" doc:"hostname, server or member ID"`
 }
 
 // Etcd queries the status of every etcd member of a cluster. It takes a few seconds at most.

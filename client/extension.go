@@ -17,11 +17,11 @@ type OwnExtension struct {
 	Digest        string           `json:"digest" doc:"SHA-256 of the manifest and all files, in hex"`
 	TalosVersions string           `json:"talosVersions,omitempty" doc:"the range of Talos versions in its manifest"`
 	MinTalos      string           `json:"minTalos,omitempty" doc:"the oldest Talos version that accepts its files"`
-	Services      []string         `json:"services,omitempty" doc:"as Talos names them: ext-hello"`
-	Sizes         map[string]int64 `json:"sizes" doc:"bytes that it takes on a node, for each supported architecture"`
+	Services      []string         `json:"services,omitempty" doc:"Talos service names: ext-hello"`
+	Sizes         map[string]int64 `json:"sizes" doc:"size on a node in bytes, per supported architecture"`
 	Clusters      []Ref            `json:"clusters,omitempty" doc:"clusters whose nodes should run it"`
-	Servers       []Ref            `json:"servers,omitempty" doc:"servers that should run it by a setting of their own"`
-	Nodes         []Ref            `json:"nodes,omitempty" doc:"nodes that were last seen to run it"`
+	Servers       []Ref            `json:"servers,omitempty" doc:"servers that it is assigned to directly"`
+	Nodes         []Ref            `json:"nodes,omitempty" doc:"nodes last seen running it"`
 	CreatedAt     time.Time        `json:"createdAt"`
 }
 
@@ -34,11 +34,11 @@ type AddedExtension struct {
 // ExtensionProblem is a finding of `extension lint`.
 type ExtensionProblem struct {
 	Warning bool   `json:"warning,omitempty"`
-	File    string `json:"file,omitempty" doc:"relative to the extension's folder"`
+	File    string `json:"file,omitempty" doc:"relative to the extension's directory"`
 	Line    int    `json:"line,omitempty"`
 	Field   string `json:"field,omitempty" doc:"container.mounts[0].source"`
 	Text    string `json:"text"`
-	Hint    string `json:"hint,omitempty" doc:"what to write instead"`
+	Hint    string `json:"hint,omitempty" doc:"suggested fix"`
 }
 
 // AddExtension uploads a tar, tar.gz or zip of an extension's folder. It changes no node. If the extension has errors, Error.Problems

@@ -17,13 +17,13 @@ type Facts struct {
 	MemoryBytes  int64       `json:"memoryBytes,omitempty"`
 	Gateway      string      `json:"gateway,omitempty" doc:"IPv4 default gateway"`
 	Gateway6     string      `json:"gateway6,omitempty" doc:"IPv6 default gateway"`
-	DHCP         bool        `json:"dhcp,omitempty" doc:"the rescue system has its IPv4 address from DHCP"`
+	DHCP         bool        `json:"dhcp,omitempty" doc:"the rescue system got its IPv4 address from DHCP"`
 	NICs         []NIC       `json:"nics,omitempty"`
 	Disks        []Disk      `json:"disks,omitempty"`
 	Arrays       []Array     `json:"arrays,omitempty" doc:"RAID arrays, volume groups and similar structures on the disks"`
 	BootEntries  []BootEntry `json:"bootEntries,omitempty" doc:"boot menu of a UEFI firmware; entries in the boot order come first"`
-	ClockOffset  float64     `json:"clockOffsetSeconds,omitempty" doc:"how far its clock is ahead of ours"`
-	MissingTools []string    `json:"missingTools,omitempty" doc:"programs that an install needs and its rescue system lacks"`
+	ClockOffset  float64     `json:"clockOffsetSeconds,omitempty" doc:"how far its clock is ahead of the manager's"`
+	MissingTools []string    `json:"missingTools,omitempty" doc:"tools required for an install that are missing from the rescue system"`
 }
 
 // Board is a mainboard.

@@ -10,39 +10,39 @@ const MaxFleetBytes = 32 << 20
 
 // File is a YAML file with documents of the fleet.
 type File struct {
-	Name string `json:"name" doc:"its path, for messages"`
+	Name string `json:"name" doc:"file path, used in messages"`
 	Text string `json:"text"`
 }
 
 // FleetFiles is the input of a plan or an apply.
 type FleetFiles struct {
-	Files       []File `json:"files" doc:"YAML files, already decrypted; how documents are spread over them does not matter"`
-	Prune       bool   `json:"prune,omitempty" doc:"remove the records that earlier files had and these lack"`
+	Files       []File `json:"files" doc:"decrypted YAML files; documents can be split across them in any way"`
+	Prune       bool   `json:"prune,omitempty" doc:"remove previously applied records that are no longer in the files"`
 	NextInstall bool   `json:"nextInstall,omitempty" doc:"if a change would break a running node, save it for the node's next install"`
-	Fingerprint string `json:"fingerprint,omitempty" doc:"fingerprint of the plan that was approved; the apply fails with a conflict if the plan is now another"`
+	Fingerprint string `json:"fingerprint,omitempty" doc:"fingerprint of the approved plan; the apply fails with a conflict if the plan has changed"`
 	GroupConsent
 }
 
 // FleetPlan describes what applying files does. It contains no secrets.
 type FleetPlan struct {
 	Changes     []RecordChange    `json:"changes" nullable:"false"`
-	Unchanged   int               `json:"unchanged" doc:"number of documents that equal their records"`
-	NotInFiles  []KeptRecord      `json:"notInFiles,omitempty" doc:"what the manager has and the files lack; it stays"`
-	Refusals    []FileProblem     `json:"refusals,omitempty" doc:"why an apply would save nothing"`
+	Unchanged   int               `json:"unchanged" doc:"number of documents that match their records"`
+	NotInFiles  []KeptRecord      `json:"notInFiles,omitempty" doc:"records that are not in the files; they are kept"`
+	Refusals    []FileProblem     `json:"refusals,omitempty" doc:"why an apply would be rejected"`
 	Warnings    []FileProblem     `json:"warnings,omitempty"`
 	Configs     Plan              `json:"configs" doc:"the effect on machine configs and running nodes"`
 	Fingerprint string            `json:"fingerprint" doc:"identifies this plan"`
 	Rules       []RuleMatch       `json:"rules,omitempty" doc:"the new and changed rules"`
-	Groups      []WorkerGroupPlan `json:"groups,omitempty" doc:"what the changes to groups of workers cost and delete"`
-	Consent     GroupConsent      `json:"consent,omitzero" doc:"what the apply must carry; without it, the apply is refused"`
+	Groups      []WorkerGroupPlan `json:"groups,omitempty" doc:"costs and deletions caused by node pool changes"`
+	Consent     GroupConsent      `json:"consent,omitzero" doc:"confirmation that the apply request must include"`
 }
 
 // RuleMatch lists the servers that a rule matches after an apply.
 type RuleMatch struct {
 	Name    string   `json:"name"`
-	Off     bool     `json:"off,omitempty" doc:"it changes nothing until it is switched on"`
-	Servers []string `json:"servers" nullable:"false" doc:"names of the assigned servers, whether they run or not"`
-	ByLabel bool     `json:"byLabel,omitempty" doc:"it matches only those of them whose nodes have the right labels"`
+	Off     bool     `json:"off,omitempty" doc:"it has no effect until it is enabled"`
+	Servers []string `json:"servers" nullable:"false" doc:"names of the assigned servers, running or not"`
+	ByLabel bool     `json:"byLabel,omitempty" doc:"it matches only those whose nodes have the selected labels"`
 }
 
 // RecordChange is the difference between a document and its record.
@@ -60,7 +60,7 @@ type FieldChange struct {
 	Path   string `json:"path" doc:"like endpoint, policy.channel or workers.patches.sysctls"`
 	Old    string `json:"old,omitempty" doc:"as YAML; absent: it was not set"`
 	New    string `json:"new,omitempty" doc:"as YAML; absent: it is no longer set"`
-	Secret bool   `json:"secret,omitempty" doc:"a secret changes, and is left out"`
+	Secret bool   `json:"secret,omitempty" doc:"a secret changes; its value is omitted"`
 }
 
 // KeptRecord is a record, or a part of one, that is in none of the files.
@@ -68,7 +68,7 @@ type KeptRecord struct {
 	Kind     string `json:"kind"`
 	Name     string `json:"name"`
 	Part     string `json:"part,omitempty" doc:"like policy or patches.sysctls; absent: the whole record"`
-	Prunable bool   `json:"prunable,omitempty" doc:"an earlier file had it, so prune would remove it"`
+	Prunable bool   `json:"prunable,omitempty" doc:"it was applied from a file, so prune would remove it"`
 }
 
 // FileProblem is a refusal or a warning about a document.
@@ -88,8 +88,8 @@ type ExportRequest struct {
 // Export is the fleet as files.
 type Export struct {
 	Fleet   string   `json:"fleet" doc:"the documents; they refer to secrets by name"`
-	Secrets string   `json:"secrets,omitempty" doc:"the secrets as a SOPS file, if recipients were given"`
-	Notes   []string `json:"notes,omitempty" doc:"what this fleet has and files cannot hold"`
+	Secrets string   `json:"secrets,omitempty" doc:"the secrets as a SOPS file, if recipients were specified"`
+	Notes   []string `json:"notes,omitempty" doc:"what cannot be exported to files"`
 }
 
 // Export returns the fleet as files.

@@ -42,7 +42,7 @@ func (c *Client) Follow(ctx context.Context, id string, after int64, onEvent fun
 }
 
 // errStreamDone signals the normal end of a stream.
-var errStreamDone = errors.New("the stream is over")
+var errStreamDone = errors.New("the stream has ended")
 
 // streamWithRetry calls connect until the stream ends normally, ctx is done or the server rejects the request. connect returns
 // the number of events that it received.
@@ -127,7 +127,7 @@ func (c *Client) readEvents(ctx context.Context, path string, query url.Values, 
 		return err
 	}
 	defer resp.Body.Close()
-	idleTimer := time.AfterFunc(streamIdleTimeout, func() { cancel(errors.New("the manager has become silent")) })
+	idleTimer := time.AfterFunc(streamIdleTimeout, func() { cancel(errors.New("the manager stopped responding")) })
 	defer idleTimer.Stop()
 
 	lines := bufio.NewScanner(resp.Body)
@@ -149,7 +149,7 @@ func (c *Client) readEvents(ctx context.Context, path string, query url.Values, 
 	if err := lines.Err(); err != nil {
 		return c.transportError(ctx, err)
 	}
-	return errors.New("the manager ended the connection")
+	return errors.New("the manager closed the connection")
 }
 
 // message is a server-sent event: https://html.spec.whatwg.org/multipage/server-sent-events.html

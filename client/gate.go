@@ -8,7 +8,7 @@ import (
 // Gate is a condition that must hold before a roll-out starts on its next node.
 type Gate struct {
 	Name       string `json:"name"`
-	Check      string `json:"check" enum:"nodes,pods,etcd,object,http" doc:"what it checks"`
+	Check      string `json:"check" enum:"nodes,pods,etcd,object,http" doc:"type of check"`
 	Kind       string `json:"kind,omitempty" doc:"kind of the objects, with the API version: apps/v1/Deployment"`
 	Namespace  string `json:"namespace,omitempty"`
 	Object     string `json:"object,omitempty" doc:"name of the object; absent: all objects that match the selector"`
@@ -17,22 +17,22 @@ type Gate struct {
 	URL        string `json:"url,omitempty"`
 	Status     int    `json:"status,omitempty" doc:"expected HTTP status"`
 	For        string `json:"for" doc:"how long it must pass without interruption: 30s"`
-	Within     string `json:"within" doc:"how long a roll-out waits for it before it asks a person: 15m"`
+	Within     string `json:"within" doc:"how long a rollout waits for it before prompting: 15m"`
 	Says       string `json:"says" doc:"its condition as text"`
 }
 
 // NewGate is the request for SetGate.
 type NewGate struct {
-	Check      string `json:"check,omitempty" enum:"nodes,pods,etcd,object,http" doc:"all nodes are Ready; no more pods are unready than before; etcd has its quorum and no alarm; an expression is true of objects; an address answers. Absent: derived from the other fields, or from the name of the gate"`
+	Check      string `json:"check,omitempty" enum:"nodes,pods,etcd,object,http" doc:"all nodes are Ready; no more pods are unready than before; etcd has quorum and no alarms; an expression holds for objects; a URL responds. Absent: inferred from the other fields or the gate's name"`
 	Kind       string `json:"kind,omitempty" doc:"kind of the objects, with the API version as in manifests: apps/v1/Deployment"`
 	Namespace  string `json:"namespace,omitempty" short:"n" doc:"namespace of the objects; absent: all namespaces, or default if an object is named"`
 	Object     string `json:"object,omitempty" doc:"name of the object; absent: all objects that match the selector"`
 	Selector   string `json:"selector,omitempty" short:"l" doc:"label selector for the objects: app=web"`
 	Expression string `json:"expression,omitempty" doc:"CEL expression that must be true for each object: object.status.readyReplicas == object.spec.replicas"`
-	URL        string `json:"url,omitempty" flag:"address" doc:"http or https, at a public address or at one of the cluster's nodes"`
+	URL        string `json:"url,omitempty" flag:"address" doc:"http or https URL, on a public address or a node of the cluster"`
 	Status     int    `json:"status,omitempty" doc:"expected HTTP status; absent: 200"`
 	For        string `json:"for,omitempty" doc:"how long it must pass without interruption; absent: 30s"`
-	Within     string `json:"within,omitempty" flag:"timeout" doc:"how long a roll-out waits for it before it asks a person; absent: 15m"`
+	Within     string `json:"within,omitempty" flag:"timeout" doc:"how long a rollout waits for it before prompting; absent: 15m"`
 }
 
 // GateSeen is the result of evaluating a gate.

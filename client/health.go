@@ -11,9 +11,9 @@ import (
 type ClusterHealth struct {
 	At         time.Time        `json:"at"`
 	Problems   []string         `json:"problems,omitempty" doc:"problems, most urgent first; absent: none"`
-	Causes     []ClusterCause   `json:"causes,omitempty" doc:"root causes of the problems, and anything else that needs attention, worst first; the same as on pages and in alerts"`
-	Notes      []string         `json:"notes,omitempty" doc:"notes about healthy nodes: one joins, is cordoned, or runs another Talos"`
-	Nodes      []NodeHealth     `json:"nodes" nullable:"false" doc:"servers that run as nodes by the manager's records, by hostname"`
+	Causes     []ClusterCause   `json:"causes,omitempty" doc:"root causes and anything else that needs attention, most severe first, as in the console and alerts"`
+	Notes      []string         `json:"notes,omitempty" doc:"notes about healthy nodes: joining, cordoned, or on a different Talos version"`
+	Nodes      []NodeHealth     `json:"nodes" nullable:"false" doc:"servers recorded as nodes, by hostname"`
 	Etcd       EtcdHealth       `json:"etcd"`
 	Kubernetes KubernetesHealth `json:"kubernetes"`
 }
@@ -23,10 +23,10 @@ type NodeHealth struct {
 	Server   Ref      `json:"server"`
 	Hostname string   `json:"hostname"`
 	Role     string   `json:"role" enum:"controlplane,worker"`
-	Talos    string   `json:"talos,omitempty" doc:"v1.14.1; absent: it did not answer"`
+	Talos    string   `json:"talos,omitempty" doc:"v1.14.1; absent: unreachable"`
 	Etcd     string   `json:"etcd,omitempty" doc:"state of its etcd service: Running, Preparing; absent on workers"`
 	Ailing   []string `json:"ailing,omitempty" doc:"unhealthy services, each with the reason"`
-	Problem  string   `json:"problem,omitempty" doc:"why it did not answer"`
+	Problem  string   `json:"problem,omitempty" doc:"why it is unreachable"`
 	Unasked  bool     `json:"unasked,omitempty" doc:"not checked, because the other nodes took too long"`
 }
 
@@ -34,7 +34,7 @@ type NodeHealth struct {
 type EtcdHealth struct {
 	Voters  int          `json:"voters" doc:"number of voting members; 0: no control plane listed any members"`
 	Running int          `json:"running" doc:"number of running voters"`
-	Quorum  int          `json:"quorum" doc:"number of voters that must run"`
+	Quorum  int          `json:"quorum" doc:"number of voters required for quorum"`
 	Split   bool         `json:"split,omitempty" doc:"control planes list different members"`
 	Members []EtcdMember `json:"members" nullable:"false"`
 }
@@ -46,23 +46,23 @@ type EtcdMember struct {
 	Server   *Ref     `json:"server,omitempty" doc:"absent: no server of the cluster has that hostname"`
 	Address  string   `json:"address,omitempty" doc:"address of its node"`
 	Leader   bool     `json:"leader,omitempty" doc:"it is the leader"`
-	Learner  bool     `json:"learner,omitempty" doc:"it has no vote yet"`
-	State    string   `json:"state,omitempty" doc:"state of its etcd service, as its node reports it; absent: it did not answer"`
+	Learner  bool     `json:"learner,omitempty" doc:"not a voting member yet"`
+	State    string   `json:"state,omitempty" doc:"etcd service state reported by its node; absent: unreachable"`
 	SeenBy   []string `json:"seenBy,omitempty" doc:"hostnames of the control planes that list it"`
 	Missed   []string `json:"missedBy,omitempty" doc:"control planes whose member lists omit it"`
 	Behind   uint64   `json:"behind,omitempty" doc:"number of changes that it has yet to apply"`
-	Size     int64    `json:"size,omitempty" doc:"bytes of its database; absent: it did not answer"`
-	InUse    int64    `json:"inUse,omitempty" doc:"bytes of its database that hold data"`
+	Size     int64    `json:"size,omitempty" doc:"database size in bytes; absent: unreachable"`
+	InUse    int64    `json:"inUse,omitempty" doc:"database bytes in use"`
 	Version  string   `json:"version,omitempty" doc:"its etcd version"`
 	Alarms   []string `json:"alarms,omitempty" doc:"NOSPACE: its database was full; CORRUPT: its data is damaged"`
-	Problem  string   `json:"problem,omitempty" doc:"why it did not answer"`
+	Problem  string   `json:"problem,omitempty" doc:"why it is unreachable"`
 	Lost     string   `json:"lost,omitempty" doc:"what is lost if it is removed from etcd; absent: it cannot be removed"`
 }
 
 // KubernetesHealth is the status that the Kubernetes API reports.
 type KubernetesHealth struct {
 	Version string           `json:"version,omitempty"`
-	Problem string           `json:"problem,omitempty" doc:"why it did not answer"`
+	Problem string           `json:"problem,omitempty" doc:"why it is unreachable"`
 	Nodes   []KubernetesNode `json:"nodes" nullable:"false"`
 
 	Awaits            []string `json:"awaits,omitempty" doc:"what you must install before pods can start: CNI, cloud controller; absent while there are other problems"`

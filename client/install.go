@@ -22,13 +22,13 @@ const (
 
 // InstallOptions are the options of an install.
 type InstallOptions struct {
-	Wipe          bool   `json:"wipe,omitempty" doc:"overwrite data without a question: the same as the disk policy wipe-all"`
-	DiskPolicy    string `json:"diskPolicy,omitempty" enum:"clean-only,wipe-ours,wipe-all" doc:"what to overwrite without a question; absent: the policy of the server or its cluster"`
+	Wipe          bool   `json:"wipe,omitempty" doc:"overwrite data without confirmation; same as the disk policy wipe-all"`
+	DiskPolicy    string `json:"diskPolicy,omitempty" enum:"clean-only,wipe-ours,wipe-all" doc:"what to overwrite without confirmation; absent: the policy of the server or its cluster"`
 	Delivery      string `json:"delivery,omitempty" enum:"pull,push" doc:"how the server gets its machine config; absent: push if it cannot reach the manager (HOST is not set, or is private and the server has no private network), else pull"`
-	Boot          string `json:"boot,omitempty" enum:"image,kexec,auto" doc:"how Talos starts the first time; absent: image"`
-	OverrideUUID  bool   `json:"overrideUUID,omitempty" doc:"if the board has no proper UUID, give the server a permanent one in META"`
-	StaticNetwork bool   `json:"staticNetwork,omitempty" doc:"keep the addresses of the rescue system, through META; for networks without DHCP"`
-	ViaManager    bool   `json:"viaManager,omitempty" doc:"the server gets its image from the manager, which downloads it once for all"`
+	Boot          string `json:"boot,omitempty" enum:"image,kexec,auto" doc:"how Talos boots the first time; absent: image"`
+	OverrideUUID  bool   `json:"overrideUUID,omitempty" doc:"if the board has no valid UUID, write a permanent one to META"`
+	StaticNetwork bool   `json:"staticNetwork,omitempty" doc:"write the rescue system's addresses to META, for networks without DHCP"`
+	ViaManager    bool   `json:"viaManager,omitempty" doc:"serve the image from the manager, which downloads it only once"`
 	ImageSHA256   string `json:"imageSHA256,omitempty" doc:"checksum of the image file, hex"`
 }
 
@@ -44,11 +44,11 @@ type InstallPlan struct {
 	End     time.Time        `json:"end,omitzero" doc:"end of the last install; absent if none can finish unattended"`
 	Servers []PlannedInstall `json:"servers" nullable:"false" doc:"in install order"`
 	Budgets []PlannedBudget  `json:"budgets,omitempty" doc:"rate limits that the installs use"`
-	Times   []PhaseTime      `json:"times,omitempty" doc:"times that the plan uses"`
+	Times   []PhaseTime      `json:"times,omitempty" doc:"durations that the estimate uses"`
 	AtOnce  int              `json:"atOnce" doc:"number of installs that run in parallel; a waiting install does not count"`
 	Shorter []ShorterPlan    `json:"shorter,omitempty" doc:"ways to finish sooner, best first"`
 
-	DeliveryNote string `json:"deliveryNote,omitempty" doc:"if a machine config would be pushed: one sentence on what that means for safety, to show before the install"`
+	DeliveryNote string `json:"deliveryNote,omitempty" doc:"security notice to show before the install, if a machine config would be pushed"`
 }
 
 // PlannedInstall is the forecast for one server.
@@ -60,10 +60,10 @@ type PlannedInstall struct {
 	Delivery  string         `json:"delivery,omitempty" enum:"pull,push" doc:"how the server would get its machine config"`
 	Start     time.Time      `json:"start,omitzero"`
 	End       time.Time      `json:"end,omitzero" doc:"absent: it would not finish unattended"`
-	Restarts  int            `json:"restarts,omitempty" doc:"restarts that it uses from its account's budget"`
+	Restarts  int            `json:"restarts,omitempty" doc:"reboots counted against the account's rate limit"`
 	Phases    []PlannedPhase `json:"phases,omitempty"`
-	Problems  []Problem      `json:"problems,omitempty" doc:"why it would be refused, or fail"`
-	Questions []string       `json:"questions,omitempty" doc:"what it would ask a person"`
+	Problems  []Problem      `json:"problems,omitempty" doc:"why it would be rejected or fail"`
+	Questions []string       `json:"questions,omitempty" doc:"prompts that would need input"`
 	Warnings  []Problem      `json:"warnings,omitempty" doc:"problems that would appear after a successful install"`
 }
 
@@ -71,14 +71,14 @@ type PlannedInstall struct {
 type Problem struct {
 	Text string `json:"text"`
 	Hint string `json:"hint,omitempty"`
-	Kind Kind   `json:"kind,omitempty" doc:"kind of the error with which the order would be refused; absent if it would be accepted"`
+	Kind Kind   `json:"kind,omitempty" doc:"error kind if the request would be rejected; absent if it would be accepted"`
 }
 
 // PlannedPhase is a phase of an install. It waits from Start to Works, then runs until End.
 type PlannedPhase struct {
 	Name     string    `json:"name"`
 	Start    time.Time `json:"start"`
-	Works    time.Time `json:"works" doc:"when the waiting is over"`
+	Works    time.Time `json:"works" doc:"when the wait ends"`
 	End      time.Time `json:"end"`
 	WaitsFor string    `json:"waitsFor,omitempty"`
 }
@@ -89,7 +89,7 @@ type PlannedBudget struct {
 	Group   string    `json:"group" doc:"group of endpoints"`
 	Calls   int       `json:"calls" doc:"number of calls allowed in a window"`
 	Seconds float64   `json:"seconds" doc:"length of the window"`
-	Used    int       `json:"used" doc:"calls used now"`
+	Used    int       `json:"used" doc:"calls already used"`
 	Back    time.Time `json:"back,omitzero" doc:"when the used calls are available again"`
 	Needed  int       `json:"needed" doc:"calls that the plan needs"`
 	Last    time.Time `json:"last,omitzero" doc:"when the plan makes its last call"`
@@ -117,25 +117,25 @@ type InstallPreview struct {
 	Server       string          `json:"server"`
 	Cluster      string          `json:"cluster,omitempty"`
 	TalosVersion string          `json:"talosVersion,omitempty"`
-	Schematic    string          `json:"schematic,omitempty" doc:"id at the factory; absent for a plain image"`
+	Schematic    string          `json:"schematic,omitempty" doc:"Image Factory id; absent for a plain image"`
 	Image        string          `json:"image,omitempty"`
 	Kernel       string          `json:"kernel,omitempty" doc:"for kexec, in place of an image"`
 	Initramfs    string          `json:"initramfs,omitempty"`
-	Plain        bool            `json:"plain,omitempty" doc:"an image from the manager's settings, not from the factory"`
+	Plain        bool            `json:"plain,omitempty" doc:"an image from the manager's settings, not the Image Factory"`
 	Delivery     string          `json:"delivery"`
-	DeliveryNote string          `json:"deliveryNote,omitempty" doc:"if the machine config would be pushed: one sentence on what that means for safety"`
+	DeliveryNote string          `json:"deliveryNote,omitempty" doc:"security notice, if the machine config would be pushed"`
 	Boot         string          `json:"boot"`
-	Maintenance  bool            `json:"maintenance,omitempty" doc:"Talos in maintenance mode answers: it gets its machine config and installs itself, without rescue system, image and scripts"`
+	Maintenance  bool            `json:"maintenance,omitempty" doc:"Talos is in maintenance mode: it receives its machine config and installs itself, with no rescue system, image or scripts"`
 	FactsAt      time.Time       `json:"factsAt,omitzero" doc:"when its hardware was read; absent: never"`
 	Disk         *Disk           `json:"disk,omitempty"`
 	Contents     []string        `json:"contents,omitempty" doc:"contents of the disk that would be lost"`
 	DiskPolicy   string          `json:"diskPolicy"`
 	Verdict      string          `json:"verdict,omitempty" doc:"what the disk policy decides for that disk"`
-	Question     string          `json:"question,omitempty" doc:"the question that the install would ask"`
+	Question     string          `json:"question,omitempty" doc:"the prompt that the install would show"`
 	Meta         []PreviewMeta   `json:"meta,omitempty" doc:"what would be written to the META partition"`
 	Steps        []string        `json:"steps" nullable:"false"`
 	Scripts      []PreviewScript `json:"scripts,omitempty" doc:"scripts that would run on the machine, in order"`
-	Problems     []Problem       `json:"problems,omitempty" doc:"why it would be refused, or fail"`
+	Problems     []Problem       `json:"problems,omitempty" doc:"why it would be rejected or fail"`
 	Warnings     []Problem       `json:"warnings,omitempty" doc:"problems that would appear after a successful install"`
 }
 
@@ -143,7 +143,7 @@ type InstallPreview struct {
 type PreviewMeta struct {
 	Key   uint8  `json:"key"`
 	Name  string `json:"name"`
-	Value string `json:"value" doc:"… for the one-time code, which is made when it is written"`
+	Value string `json:"value" doc:"… stands for the one-time code, which is generated at write time"`
 }
 
 // PreviewScript is a script that the install would run on the machine.

@@ -27,10 +27,10 @@ type LayerRef struct {
 type Place struct {
 	Layer   *LayerRef `json:"layer,omitempty" doc:"layer of the patch; absent if each of several servers has its own copy"`
 	Patch   string    `json:"patch"`
-	Line    int       `json:"line,omitempty" doc:"from 1; absent if the error is about all of the patch"`
-	Column  int       `json:"column,omitempty" doc:"from 1"`
+	Line    int       `json:"line,omitempty" doc:"1-based; absent if the error concerns the whole patch"`
+	Column  int       `json:"column,omitempty" doc:"1-based"`
 	Path    string    `json:"path,omitempty" doc:"the field, such as machine.network.hostname"`
-	Message string    `json:"message" doc:"what is wrong there"`
+	Message string    `json:"message" doc:"the error at this location"`
 }
 
 // ParseLayer parses a layer name as the CLI writes it: config/base, cluster/prod, role/prod/worker or server/db-1.
@@ -43,8 +43,8 @@ func ParseLayer(name string) (LayerRef, error) {
 		return LayerRef{Scope: ScopeRole, Owner: parts[1], Role: NormalizeRole(parts[2])}, nil
 	}
 	return LayerRef{}, &Error{
-		Kind: Invalid, Message: "there is no layer " + name,
-		Hint: "write config/NAME, cluster/NAME, role/CLUSTER/controlplane, role/CLUSTER/worker or server/NAME",
+		Kind: Invalid, Message: "invalid layer " + name,
+		Hint: "use config/NAME, cluster/NAME, role/CLUSTER/controlplane, role/CLUSTER/worker or server/NAME",
 	}
 }
 
@@ -72,10 +72,10 @@ type Layer struct {
 	Revision string           `json:"revision,omitempty" doc:"sha256 of the contents, hex; absent: never saved"`
 	Base     string           `json:"base" doc:"the base to send with your next save: the revision, or none if it was never saved"`
 	SavedAt  *time.Time       `json:"savedAt,omitempty"`
-	Draft    *LayerDraft      `json:"draft,omitempty" doc:"saved as a draft, without effect"`
-	Hidden   bool             `json:"hidden,omitempty" doc:"secrets were redacted from the texts"`
-	NotOn    []Ref            `json:"notOn,omitempty" doc:"nodes of this layer that do not run the saved settings yet; server apply gives them to a node"`
-	Upgrades []PendingUpgrade `json:"upgrades,omitempty" doc:"upgrades that nodes of this layer need to get the images of their settings"`
+	Draft    *LayerDraft      `json:"draft,omitempty" doc:"unpublished draft; it has no effect"`
+	Hidden   bool             `json:"hidden,omitempty" doc:"secrets are redacted"`
+	NotOn    []Ref            `json:"notOn,omitempty" doc:"nodes of this layer that do not run the saved machine config yet; use server apply"`
+	Upgrades []PendingUpgrade `json:"upgrades,omitempty" doc:"upgrades that nodes of this layer need to run their configured images"`
 	Warnings []BrokenServers  `json:"warnings,omitempty" doc:"warnings about the machine configs that use this layer"`
 	ConfigContents
 }
@@ -84,18 +84,18 @@ type Layer struct {
 type LayerDraft struct {
 	Revision string `json:"revision" doc:"sha256 of the contents, hex"`
 	Base     string `json:"base,omitempty" doc:"the revision that was in effect when it was saved"`
-	Hidden   bool   `json:"hidden,omitempty" doc:"secrets were redacted from the texts"`
+	Hidden   bool   `json:"hidden,omitempty" doc:"secrets are redacted"`
 	ConfigContents
 }
 
 // LayerSave holds the options for saving a change to a layer.
 type LayerSave struct {
-	Why       string `json:"why,omitempty" flag:"reason" doc:"reason; the history shows it"`
-	Base      string `json:"base,omitempty" doc:"revision that you changed; a conflict if it is not the current one; none: never saved; absent: not checked"`
-	Draft     bool   `json:"draft,omitempty" doc:"save it as a draft; it may be broken"`
-	Modernise bool   `json:"modernise,omitempty" flag:"migrate" doc:"rewrite the submitted patches for the Talos version they are used with; parts that belong in the schematic stay in a comment"`
+	Why       string `json:"why,omitempty" flag:"reason" doc:"reason to record in the history"`
+	Base      string `json:"base,omitempty" doc:"revision that the change is based on; a conflict if it is outdated; none: never saved; absent: not checked"`
+	Draft     bool   `json:"draft,omitempty" doc:"save as a draft, which may be invalid"`
+	Modernise bool   `json:"modernise,omitempty" flag:"migrate" doc:"migrate the submitted patches to the Talos version they are used with; parts that belong in the schematic are kept as a comment"`
 	// NextInstall allows a change that running nodes would not survive, such as disk encryption.
-	NextInstall bool `json:"nextInstall,omitempty" doc:"save it for the next install: it would break running nodes, which keep their configs"`
+	NextInstall bool `json:"nextInstall,omitempty" doc:"save a change that would break running nodes for their next install; they keep their configs"`
 }
 
 // LayerUpdate replaces the contents of a layer. Only configs can set InstallImage, KubernetesVersion and KubeSpan.
@@ -132,7 +132,7 @@ type VariableChange struct {
 // LayerRevert is the request for RevertLayer.
 type LayerRevert struct {
 	LayerSave
-	Revision string `json:"revision" doc:"its hash, or a prefix of it"`
+	Revision string `json:"revision" doc:"revision hash or hash prefix"`
 }
 
 // LayerRevision is an entry in a layer's history.
@@ -146,8 +146,8 @@ type LayerRevision struct {
 
 // LayerContentsAt holds the contents of one revision.
 type LayerContentsAt struct {
-	Revision string `json:"revision" doc:"whole hash; empty: nothing was ever saved"`
-	Hidden   bool   `json:"hidden,omitempty" doc:"secrets were redacted from the texts"`
+	Revision string `json:"revision" doc:"full hash; empty: never saved"`
+	Hidden   bool   `json:"hidden,omitempty" doc:"secrets are redacted"`
 	ConfigContents
 }
 
@@ -165,12 +165,12 @@ type PatchDiff struct {
 	Op    string     `json:"op" doc:"added, removed, changed or moved"`
 	From  string     `json:"from,omitempty" doc:"its earlier position and restrictions; absent: it did not exist"`
 	To    string     `json:"to,omitempty"`
-	Lines []LineDiff `json:"lines,omitempty" doc:"the whole text, unchanged lines too"`
+	Lines []LineDiff `json:"lines,omitempty" doc:"full text, including unchanged lines"`
 }
 
 // LineDiff is an added, removed or unchanged line.
 type LineDiff struct {
-	Op   string `json:"op,omitempty" doc:"added, removed, or absent for both"`
+	Op   string `json:"op,omitempty" doc:"added or removed; absent if unchanged"`
 	Text string `json:"text"`
 }
 

@@ -16,15 +16,15 @@ const (
 // Leftover is an orphaned resource: it is billed, and no cluster uses it.
 type Leftover struct {
 	Account  Ref    `json:"account"`
-	Kind     string `json:"kind" enum:"unknown-server,idle-server,volume,floating-ip,primary-ip,load-balancer,snapshot,server,detached-node" doc:"unknown-server: it has the manager's label and no order; idle-server: the manager has created it, and it is in no cluster; detached-node: the same, but it still runs as a node; server: an unassigned former node that the manager has not created"`
+	Kind     string `json:"kind" enum:"unknown-server,idle-server,volume,floating-ip,primary-ip,load-balancer,snapshot,server,detached-node" doc:"unknown-server: has the manager's label but no order; idle-server: created by the manager, but unassigned; detached-node: the same, but still running as a node; server: an unassigned former node that the manager did not create"`
 	ID       string `json:"id" doc:"its ID at Hetzner"`
 	Name     string `json:"name"`
 	Detail   string `json:"detail,omitempty" doc:"its type, size or address"`
 	Location string `json:"location,omitempty"`
-	Net      string `json:"net,omitempty" doc:"its price a month today, as a decimal number; absent: Hetzner names none"`
+	Net      string `json:"net,omitempty" doc:"current monthly price, as a decimal; absent: Hetzner lists no price"`
 	Gross    string `json:"gross,omitempty"`
 	Currency string `json:"currency,omitempty"`
-	Next     string `json:"next" doc:"what you can do about it"`
+	Next     string `json:"next" doc:"suggested action"`
 }
 
 // IsServer reports whether DestroyLeftover can delete it.
@@ -35,7 +35,7 @@ func (l Leftover) IsServer() bool {
 // Leftovers lists what costs money and belongs to nobody.
 type Leftovers struct {
 	Items    []Leftover `json:"items"`
-	Sums     []string   `json:"sums,omitempty" doc:"what all items cost a month, one for each currency: 5.72 EUR net (6.81 gross)"`
+	Sums     []string   `json:"sums,omitempty" doc:"total monthly cost per currency: 5.72 EUR net (6.81 gross)"`
 	Problems []string   `json:"problems,omitempty" doc:"why accounts could not be read; their items are missing"`
 }
 
@@ -46,7 +46,7 @@ type LeftoverFilter struct {
 
 // LeftoverConsent is the request for TakeOverLeftover and DestroyLeftover.
 type LeftoverConsent struct {
-	Name string `json:"name" doc:"the server's name, as the list shows it: this is the yes"`
+	Name string `json:"name" doc:"the server's name as listed, to confirm the action"`
 }
 
 // Leftovers asks Hetzner what costs money and belongs to nobody.

@@ -16,7 +16,7 @@ type Finding struct {
 	Severity string `json:"severity" doc:"error: a node of this version rejects it; warning: the node accepts it, but ignores it or will stop supporting it"`
 	Problem  string `json:"problem" doc:"type of problem: too-new, gone, deprecated, unknown-field, …"`
 	Message  string `json:"message"`
-	Instead  string `json:"instead,omitempty" doc:"what to write for this version"`
+	Instead  string `json:"instead,omitempty" doc:"replacement for this version"`
 }
 
 // LintRequest is the request for Lint.
@@ -32,7 +32,7 @@ type UpgradeLint struct {
 	Cluster  Ref             `json:"cluster"`
 	From     string          `json:"from" doc:"Talos version of the cluster"`
 	To       string          `json:"to"`
-	Form     string          `json:"form,omitempty" doc:"Talos version whose config format stays in use, if it is an earlier one; a running cluster keeps its format in an upgrade"`
+	Form     string          `json:"form,omitempty" doc:"config version that stays in use, if older; upgrades do not change a running cluster's config version"`
 	Patches  []PatchLint     `json:"patches" nullable:"false" doc:"patches with findings, in the order they are applied"`
 	Broken   []BrokenServers `json:"broken" nullable:"false" doc:"servers whose configs could not be generated for that version with the current patches"`
 	Warnings []BrokenServers `json:"warnings,omitempty" doc:"warnings about the configs of the other servers"`
@@ -44,8 +44,8 @@ type PatchLint struct {
 	Patch     string           `json:"patch"`
 	Servers   []string         `json:"servers" nullable:"false" doc:"names of the servers that use it"`
 	Findings  []UpgradeFinding `json:"findings" nullable:"false"`
-	Modernise string           `json:"modernise,omitempty" doc:"predicted verdict of a rewrite: equal, equal-on-older, differs, unproven or refused; absent: there is nothing to rewrite"`
-	Problem   string           `json:"problem,omitempty" doc:"why it cannot be rewritten, or proven"`
+	Modernise string           `json:"modernise,omitempty" doc:"predicted migration verdict: equal, equal-on-older, differs, unproven or refused; absent: nothing to migrate"`
+	Problem   string           `json:"problem,omitempty" doc:"why it cannot be migrated or verified"`
 }
 
 // UpgradeFinding is a problem that a patch has with the target version.
@@ -59,7 +59,7 @@ type ModerniseRequest struct {
 	Text         string `json:"text" doc:"patch: strategic merge or RFC 6902, YAML or JSON; may hold ${variables}"`
 	TalosVersion string `json:"talosVersion" doc:"target version, such as v1.14.1"`
 	Role         string `json:"role,omitempty" enum:"controlplane,worker" doc:"role of the nodes that get the patch; absent: both"`
-	All          bool   `json:"all,omitempty" doc:"also rewrite fields that are deprecated but still accepted"`
+	All          bool   `json:"all,omitempty" doc:"also migrate fields that are deprecated but still accepted"`
 }
 
 // Rewriting is a rewritten patch with a description of the changes.
@@ -73,7 +73,7 @@ type Rewriting struct {
 	Extensions   []string        `json:"extensions,omitempty" doc:"removed from the patch; they belong in the schematic"`
 	Verdict      string          `json:"verdict" doc:"whether nodes are proven to behave the same: equal, equal-on-older, differs, unproven or refused"`
 	Against      string          `json:"against,omitempty" doc:"Talos version that the old patch was tested on, if the target version rejects it"`
-	Problem      string          `json:"problem,omitempty" doc:"why there is no proof"`
+	Problem      string          `json:"problem,omitempty" doc:"why equivalence could not be verified"`
 	Differences  []RewriteChange `json:"differences,omitempty"`
 }
 
@@ -83,7 +83,7 @@ type FieldRewrite struct {
 	Path  string   `json:"path,omitempty"`
 	To    []string `json:"to,omitempty" doc:"documents that replace it; absent: it was dropped"`
 	Why   string   `json:"why,omitempty"`
-	Since string   `json:"since,omitempty" doc:"first Talos version that has the new form"`
+	Since string   `json:"since,omitempty" doc:"first Talos version with the new format"`
 }
 
 // RewriteNote describes something that the rewritten patch cannot express.
@@ -107,7 +107,7 @@ type RewriteChange struct {
 type PatchModernise struct {
 	LayerSave
 	TalosVersion string `json:"talosVersion,omitempty" doc:"target version; absent: the version of the clusters that use the layer"`
-	All          bool   `json:"all,omitempty" doc:"also rewrite fields that are deprecated but still accepted"`
+	All          bool   `json:"all,omitempty" doc:"also migrate fields that are deprecated but still accepted"`
 	DryRun       bool   `json:"dryRun,omitempty" doc:"only show what would be done"`
 	Schematic    string `json:"schematic,omitempty" doc:"name or id of the schematic that receives the extensions and kernel arguments removed from the patch; a new name creates one"`
 }
@@ -141,7 +141,7 @@ type Completion struct {
 
 // Hover describes the field at a cursor position.
 type Hover struct {
-	Field *FieldInfo `json:"field,omitempty" doc:"absent: nothing is known there"`
+	Field *FieldInfo `json:"field,omitempty" doc:"absent: no known field at this position"`
 }
 
 // FieldInfo documents a kind of config document or one of its fields.
@@ -151,10 +151,10 @@ type FieldInfo struct {
 	Type        string   `json:"type,omitempty" doc:"type as text: text, list of maps, size like 10GB"`
 	Values      []string `json:"values,omitempty" doc:"allowed values, if known"`
 	Required    bool     `json:"required,omitempty"`
-	Since       string   `json:"since,omitempty" doc:"first Talos version that knows it"`
-	Until       string   `json:"until,omitempty" doc:"last Talos version that knows it"`
-	Deprecated  string   `json:"deprecated,omitempty" doc:"first Talos version that calls it deprecated"`
-	Instead     string   `json:"instead,omitempty" doc:"what to write instead"`
+	Since       string   `json:"since,omitempty" doc:"first Talos version that supports it"`
+	Until       string   `json:"until,omitempty" doc:"last Talos version that supports it"`
+	Deprecated  string   `json:"deprecated,omitempty" doc:"Talos version that deprecated it"`
+	Instead     string   `json:"instead,omitempty" doc:"what to use instead"`
 	Description string   `json:"description,omitempty"`
 	Examples    []string `json:"examples,omitempty"`
 }

@@ -28,7 +28,7 @@ type MirrorImage struct {
 	Name     string    `json:"name" doc:"without a tag"`
 	Tags     []string  `json:"tags" nullable:"false" doc:"tags that nodes requested, most recent first"`
 	Given    int64     `json:"given" doc:"bytes served to nodes"`
-	Fetched  int64     `json:"fetched" doc:"bytes that came from the registry"`
+	Fetched  int64     `json:"fetched" doc:"bytes fetched from the registry"`
 	Last     time.Time `json:"last" doc:"time of the last request"`
 	Lacked   string    `json:"lacked,omitempty" doc:"why the last request failed; absent: it succeeded"`
 	LackedAt time.Time `json:"lackedAt,omitzero"`

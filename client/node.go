@@ -21,7 +21,7 @@ type NodeInside struct {
 	Disks        []NodeDisk        `json:"disks,omitempty"`
 	Volumes      []NodeVolume      `json:"volumes,omitempty"`
 	Links        []NodeLink        `json:"links,omitempty"`
-	Peers        []NodePeer        `json:"peers,omitempty" doc:"other nodes in the network of KubeSpan"`
+	Peers        []NodePeer        `json:"peers,omitempty" doc:"KubeSpan peers"`
 	Containers   []NodeContainer   `json:"containers,omitempty"`
 	Extensions   []NodeExtension   `json:"extensions,omitempty"`
 	Modules      []string          `json:"modules,omitempty" doc:"kernel modules"`
@@ -45,8 +45,8 @@ type NodeService struct {
 type NodeLoad struct {
 	Booted  time.Time  `json:"booted"`
 	Cores   int        `json:"cores"`
-	Busy    float64    `json:"busy" doc:"percent of its processors, just now"`
-	Average [3]float64 `json:"average" doc:"processes that ran or waited, over 1, 5 and 15 minutes"`
+	Busy    float64    `json:"busy" doc:"current usage, in percent of all CPUs"`
+	Average [3]float64 `json:"average" doc:"load average over 1, 5 and 15 minutes"`
 }
 
 // NodeMemory is a node's memory use, in bytes.
@@ -64,7 +64,7 @@ type NodeProcess struct {
 	Parent    int32   `json:"parent"`
 	State     string  `json:"state"`
 	Threads   int32   `json:"threads"`
-	Busy      float64 `json:"busy" doc:"percent of one processor, just now"`
+	Busy      float64 `json:"busy" doc:"current usage, in percent of one CPU"`
 	Seconds   float64 `json:"seconds" doc:"CPU time since it started"`
 	Memory    uint64  `json:"memory" doc:"resident, in bytes"`
 	Command   string  `json:"command"`
@@ -79,7 +79,7 @@ type NodeDisk struct {
 	Transport  string `json:"transport,omitempty"`
 	Size       uint64 `json:"size"`
 	Rotational bool   `json:"rotational,omitempty"`
-	System     bool   `json:"system,omitempty" doc:"Talos is on it"`
+	System     bool   `json:"system,omitempty" doc:"Talos is installed on it"`
 }
 
 // NodeVolume is a volume that Talos manages on a disk.
@@ -101,7 +101,7 @@ type NodeLink struct {
 	Kind      string   `json:"kind,omitempty"`
 	MAC       string   `json:"mac,omitempty"`
 	Up        bool     `json:"up"`
-	Megabits  int      `json:"megabits,omitempty" doc:"per second; absent if unknown"`
+	Megabits  int      `json:"megabits,omitempty" doc:"link speed in Mbit/s; absent if unknown"`
 	MTU       uint32   `json:"mtu"`
 	Addresses []string `json:"addresses,omitempty"`
 }

@@ -11,17 +11,17 @@ import (
 
 // NodeLogFilter selects log lines that the manager has received from nodes. Zero fields match everything.
 type NodeLogFilter struct {
-	Nodes    []string  `query:"node" doc:"only of these servers, by name or id"`
-	Services []string  `query:"service" doc:"only of these services: kubelet, kernel, ext-tailscale, …"`
-	Since    time.Time `query:"since" doc:"only from this time on"`
+	Nodes    []string  `query:"node" doc:"filter by server name or id"`
+	Services []string  `query:"service" doc:"filter by service: kubelet, kernel, ext-tailscale, …"`
+	Since    time.Time `query:"since" doc:"only at or after this time"`
 	Until    time.Time `query:"until" doc:"only before this time"`
-	Text     string    `query:"text" doc:"only lines with this text; case-sensitive if it has capitals"`
+	Text     string    `query:"text" doc:"only lines with this text; case-sensitive if it contains uppercase"`
 	Regexp   string    `query:"regexp" doc:"only lines that match this regular expression (RE2)"`
 	Level    string    `query:"level" enum:"debug,info,warn,error" doc:"only lines of this level or more severe"`
 	Limit    int       `query:"limit" minimum:"0" maximum:"10000" doc:"maximum number of lines; 0: 200"`
 	// After and Before are line IDs. Oldest returns the first matching lines instead of the last.
-	After  string `query:"after" doc:"only later than the line with this id"`
-	Before string `query:"before" doc:"only earlier than the line with this id"`
+	After  string `query:"after" doc:"only lines after this id"`
+	Before string `query:"before" doc:"only lines before this id"`
 	Oldest bool   `query:"oldest" doc:"return the oldest matches instead of the newest"`
 }
 
@@ -45,15 +45,15 @@ type NodeLines struct {
 // NodeLogStatus holds the statistics of the manager's log receiver.
 type NodeLogStatus struct {
 	Connections int64         `json:"connections" doc:"TCP connections; a node has one for its services and one for its kernel"`
-	Received    int64         `json:"received" doc:"lines received; all counters start when the manager starts"`
+	Received    int64         `json:"received" doc:"lines received; all counters reset when the manager restarts"`
 	Kept        int64         `json:"kept" doc:"lines stored"`
-	Lost        int64         `json:"lost" doc:"lines that could not be kept"`
+	Lost        int64         `json:"lost" doc:"lines that could not be stored"`
 	LostWhy     string        `json:"lostWhy,omitempty"`
 	Refused     int64         `json:"refused" doc:"lines from senders that are not known servers"`
 	Dropped     *int64        `json:"dropped,omitempty" doc:"UDP packets that the kernel dropped; absent: unknown"`
 	Bytes       int64         `json:"bytes" doc:"bytes on disk"`
 	MaxBytes    int64         `json:"maxBytes"`
-	Oldest      time.Time     `json:"oldest,omitzero" doc:"the oldest line that is kept"`
+	Oldest      time.Time     `json:"oldest,omitzero" doc:"time of the oldest stored line"`
 	Nodes       []NodeLogs    `json:"nodes" nullable:"false" doc:"nodes with stored logs"`
 	Strangers   []LogStranger `json:"strangers" nullable:"false" doc:"senders whose lines are rejected"`
 	Forward     *LogForward   `json:"forward,omitempty" doc:"absent: lines are not forwarded"`
@@ -62,7 +62,7 @@ type NodeLogStatus struct {
 // LogForward is the status of log forwarding.
 type LogForward struct {
 	To      string `json:"to" doc:"destination, without its password"`
-	Sent    int64  `json:"sent" doc:"lines since the start of the manager"`
+	Sent    int64  `json:"sent" doc:"lines sent since the manager started"`
 	Lost    int64  `json:"lost" doc:"lines that the destination did not receive"`
 	Problem string `json:"problem,omitempty" doc:"why forwarding is failing; absent: it works"`
 }

@@ -11,21 +11,21 @@ type Notifier struct {
 	ID         string    `json:"id"`
 	Name       string    `json:"name"`
 	Kind       string    `json:"kind" enum:"slack,email,ntfy,webhook"`
-	Address    string    `json:"address" doc:"the address, with its secret parts removed"`
-	Quiet      []string  `json:"quiet,omitempty" doc:"times when only urgent alerts are sent"`
-	TimeZone   string    `json:"timeZone,omitempty" doc:"time zone of quiet; absent: UTC"`
+	Address    string    `json:"address" doc:"the address, with secrets redacted"`
+	Quiet      []string  `json:"quiet,omitempty" doc:"quiet hours, when only urgent alerts are sent"`
+	TimeZone   string    `json:"timeZone,omitempty" doc:"time zone of the quiet hours; absent: UTC"`
 	UrgentOnly bool      `json:"urgentOnly,omitempty"`
-	Problem    string    `json:"problem,omitempty" doc:"why the last message did not arrive; absent if it did"`
+	Problem    string    `json:"problem,omitempty" doc:"why the last delivery failed; absent on success"`
 	CreatedAt  time.Time `json:"createdAt"`
 }
 
 // NewNotifier is the request for AddNotifier.
 type NewNotifier struct {
 	Name       string   `json:"name" flag:"-" doc:"1 to 63 of a-z, 0-9 and '-'"`
-	Kind       string   `json:"kind" enum:"slack,email,ntfy,webhook" doc:"slack is also for Mattermost, Rocket.Chat, and Discord with /slack appended to its address"`
-	Address    string   `json:"address" writeOnly:"true" doc:"webhook of the chat, https://ntfy.sh/TOPIC, or e-mail addresses, comma-separated"`
-	Quiet      []string `json:"quiet,omitempty" split:"true" doc:"times when only urgent alerts are sent: daily 22:00-07:00"`
-	TimeZone   string   `json:"timeZone,omitempty" form:"zone" doc:"time zone of quiet, like Europe/Berlin; absent: UTC"`
+	Kind       string   `json:"kind" enum:"slack,email,ntfy,webhook" doc:"slack also works for Mattermost, Rocket.Chat, and Discord with /slack appended to its URL"`
+	Address    string   `json:"address" writeOnly:"true" doc:"webhook URL, https://ntfy.sh/TOPIC, or comma-separated email addresses"`
+	Quiet      []string `json:"quiet,omitempty" split:"true" doc:"quiet hours, when only urgent alerts are sent: daily 22:00-07:00"`
+	TimeZone   string   `json:"timeZone,omitempty" form:"zone" doc:"time zone of the quiet hours, like Europe/Berlin; absent: UTC"`
 	UrgentOnly bool     `json:"urgentOnly,omitempty" form:"urgent" doc:"send only urgent alerts"`
 }
 
@@ -34,8 +34,8 @@ type NewNotifier struct {
 type NotifierUpdate struct {
 	Name       *string   `json:"name,omitempty" doc:"1 to 63 of a-z, 0-9 and '-'"`
 	Address    *string   `json:"address,omitempty" writeOnly:"true" doc:"new address; the kind cannot change"`
-	Quiet      *[]string `json:"quiet,omitempty" split:"true" doc:"times when only urgent alerts are sent: daily 22:00-07:00; empty: never"`
-	TimeZone   *string   `json:"timeZone,omitempty" doc:"time zone of quiet, like Europe/Berlin; empty: UTC"`
+	Quiet      *[]string `json:"quiet,omitempty" split:"true" doc:"quiet hours, when only urgent alerts are sent: daily 22:00-07:00; empty: none"`
+	TimeZone   *string   `json:"timeZone,omitempty" doc:"time zone of the quiet hours, like Europe/Berlin; empty: UTC"`
 	UrgentOnly *bool     `json:"urgentOnly,omitempty" doc:"send only urgent alerts"`
 }
 

@@ -29,63 +29,63 @@ type Operation struct {
 	Kind       string    `json:"kind" doc:"server.rescue, server.install, cluster.bootstrap, …"`
 	Server     *Ref      `json:"server,omitempty"`
 	Cluster    *Ref      `json:"cluster,omitempty"`
-	Parent     string    `json:"parent,omitempty" doc:"id of the operation it belongs to"`
+	Parent     string    `json:"parent,omitempty" doc:"id of the parent operation"`
 	Actor      string    `json:"actor" doc:"who started it"`
 	State      string    `json:"state" enum:"pending,running,waiting,asking,succeeded,failed,cancelled"`
 	Step       string    `json:"step,omitempty" doc:"name of its current step"`
 	Steps      []Step    `json:"steps,omitempty" doc:"not in lists"`
 	WaitingFor string    `json:"waitingFor,omitempty" doc:"what it waits for, in state waiting"`
-	WaitUntil  time.Time `json:"waitUntil,omitzero" doc:"when it checks again, while it waits"`
-	Question   string    `json:"question,omitempty" doc:"its question, in state asking"`
-	Asked      *Question `json:"asked,omitempty" doc:"the question in structured form, in state asking"`
+	WaitUntil  time.Time `json:"waitUntil,omitzero" doc:"time of the next check, while waiting"`
+	Question   string    `json:"question,omitempty" doc:"the prompt, in state asking"`
+	Asked      *Question `json:"asked,omitempty" doc:"the prompt in structured form, in state asking"`
 	Error      string    `json:"error,omitempty" doc:"error of a failed operation, or of the attempt that is being retried"`
 	Hint       string    `json:"hint,omitempty" doc:"what to do about the error"`
-	Cause      *Cause    `json:"cause,omitempty" doc:"the error in structured form; absent if the operation stopped under an earlier release"`
+	Cause      *Cause    `json:"cause,omitempty" doc:"the error in structured form; absent if the operation failed under an earlier release"`
 	Outcome    string    `json:"outcome,omitempty" doc:"set if it succeeded only in part, such as a drain that left pods on the node"`
 	Progress   *Progress `json:"progress,omitempty" doc:"progress of the current step"`
-	Nodes      []Rolled  `json:"nodes,omitempty" doc:"nodes of a roll-out, in order; not in lists"`
-	Skippable  string    `json:"skippable,omitempty" doc:"what is left undone if the current step is skipped; absent: it cannot be skipped now; not in lists"`
-	Resumable  bool      `json:"resumable,omitempty" doc:"a roll-out that is paused, was told to stop, or is bound to maintenance windows; not in lists"`
+	Nodes      []Rolled  `json:"nodes,omitempty" doc:"nodes of a rollout, in order; not in lists"`
+	Skippable  string    `json:"skippable,omitempty" doc:"consequence of skipping the current step; absent: it cannot be skipped now; not in lists"`
+	Resumable  bool      `json:"resumable,omitempty" doc:"a rollout that is paused, stopped, or limited to maintenance windows; not in lists"`
 	CreatedAt  time.Time `json:"createdAt"`
 	UpdatedAt  time.Time `json:"updatedAt"`
 	FinishedAt time.Time `json:"finishedAt,omitzero"`
 
-	Approval *PendingApproval `json:"approval,omitempty" doc:"set while it asks for a second person's yes; not in lists"`
+	Approval *PendingApproval `json:"approval,omitempty" doc:"set while awaiting approval; not in lists"`
 
-	DeliveryNote string `json:"deliveryNote,omitempty" doc:"only in the response that starts an install, if its machine config is pushed: one sentence on what that means for safety"`
+	DeliveryNote string `json:"deliveryNote,omitempty" doc:"security notice if the machine config is pushed; only in the response that starts an install"`
 }
 
 // Question is the structured form of an operation's question, for clients that present it themselves.
 type Question struct {
 	Title   string      `json:"title" doc:"its first sentence"`
-	Disks   []AskedDisk `json:"disks,omitempty" doc:"disks that the question is about, or to choose from"`
+	Disks   []AskedDisk `json:"disks,omitempty" doc:"disks that the prompt concerns or offers"`
 	Answers []string    `json:"answers,omitempty" doc:"accepted answers; absent: any answer"`
-	All     bool        `json:"all,omitempty" doc:"the answer must name all of the answers, not just one"`
-	Shared  string      `json:"shared,omitempty" doc:"a word that answers this question and others like it: smallest (the smallest disk, which is blank) or hide (leftovers on other disks are hidden, nothing is lost)"`
+	All     bool        `json:"all,omitempty" doc:"the answer must include every entry of answers"`
+	Shared  string      `json:"shared,omitempty" doc:"an answer that also applies to similar prompts: smallest (the smallest disk, which is blank) or hide (old data on other disks is hidden, not erased)"`
 }
 
 // AskedDisk is a disk that a question is about.
 type AskedDisk struct {
 	Name    string   `json:"name" doc:"its name in an answer: its serial number, if it has one"`
 	Disk    Disk     `json:"disk"`
-	Lost    bool     `json:"lost,omitempty" doc:"everything on it is lost"`
+	Lost    bool     `json:"lost,omitempty" doc:"all data on it is erased"`
 	Becomes []string `json:"becomes,omitempty" doc:"its contents, and what would happen to them"`
 }
 
 // Cause is the structured reason why an operation stopped, for programs and for clients that present it themselves.
 type Cause struct {
 	Code    string   `json:"code,omitempty" doc:"stable across releases: rescue-silent, checksum, no-disk, …"`
-	Title   string   `json:"title,omitempty" doc:"what the code means, in a few words"`
+	Title   string   `json:"title,omitempty" doc:"short description of the code"`
 	Disks   []Disk   `json:"disks,omitempty" doc:"disks involved, or the disks that were all unsuitable"`
 	Servers []string `json:"servers,omitempty" doc:"names of other servers involved"`
-	Address string   `json:"address,omitempty" doc:"address that does not answer, or where the wrong machine answers"`
+	Address string   `json:"address,omitempty" doc:"address that is unreachable, or where the wrong machine responds"`
 	Ways    []Way    `json:"ways,omitempty" doc:"the remedies from the hint"`
 }
 
 // Way is a command that a user can run to resolve a problem.
 type Way struct {
-	Do      string `json:"do,omitempty" doc:"noun and verb of the command, such as server install; absent if another program does it"`
-	About   string `json:"about,omitempty" doc:"the server, cluster or account by name, the operation by id"`
+	Do      string `json:"do,omitempty" doc:"noun and verb of the command, such as server install; absent for other tools"`
+	About   string `json:"about,omitempty" doc:"name of the server, cluster or account, or id of the operation"`
 	Command string `json:"command" doc:"the complete command line"`
 }
 
@@ -154,7 +154,7 @@ func (o *Operation) Err() error {
 
 // OperationFilter selects operations. Zero fields match everything; the default page size is 100.
 type OperationFilter struct {
-	States  []string `query:"state" doc:"any of these, comma-separated; active stands for all that are not final" enum:"pending,running,waiting,asking,succeeded,failed,cancelled,active"`
+	States  []string `query:"state" doc:"any of these, comma-separated; active matches all non-final states" enum:"pending,running,waiting,asking,succeeded,failed,cancelled,active"`
 	Server  string   `query:"server" doc:"name or id"`
 	Cluster string   `query:"cluster" doc:"name or id"`
 	Kind    string   `query:"kind" doc:"server.install, …"`
@@ -228,7 +228,7 @@ type Outcome struct {
 
 // Several lists the operations of a bulk action.
 type Several struct {
-	Operations []string `json:"operations" minItems:"1" maxItems:"1000" doc:"ids; if one is wrong, nothing starts"`
+	Operations []string `json:"operations" minItems:"1" maxItems:"1000" doc:"ids; if one is invalid, nothing starts"`
 }
 
 // SeveralRetries is the request for RetryOperations.
@@ -240,7 +240,7 @@ type SeveralRetries struct {
 // SharedAnswer is the request for ApproveOperations.
 type SharedAnswer struct {
 	Several
-	Answer string `json:"answer" minLength:"1" doc:"an answer that all of them accept: the field shared of their questions"`
+	Answer string `json:"answer" minLength:"1" doc:"an answer that all of them accept: the shared field of their prompts"`
 }
 
 // OperationsAlike lists the operations that stopped for the same reason or ask the same question as this one, including this one.

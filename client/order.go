@@ -27,30 +27,30 @@ type ServerType struct {
 	Cores        int     `json:"cores"`
 	MemoryGB     float64 `json:"memoryGB"`
 	DiskGB       int     `json:"diskGB"`
-	Dedicated    bool    `json:"dedicated,omitempty" doc:"its cores are not shared"`
-	Offers       []Offer `json:"offers" doc:"the locations in which it is sold"`
+	Dedicated    bool    `json:"dedicated,omitempty" doc:"it has dedicated vCPUs"`
+	Offers       []Offer `json:"offers" doc:"locations where it is offered"`
 }
 
 // Offer is a server type in one location.
 type Offer struct {
 	Location string `json:"location" doc:"like fsn1"`
 	Zone     string `json:"zone" doc:"the network zone, like eu-central"`
-	Monthly  Price  `json:"monthly" doc:"of one server with its IPv4 address"`
-	SoldOut  bool   `json:"soldOut,omitempty" doc:"Hetzner says so; orders often work all the same"`
+	Monthly  Price  `json:"monthly" doc:"price of one server with its IPv4 address"`
+	SoldOut  bool   `json:"soldOut,omitempty" doc:"as reported by Hetzner; orders often succeed anyway"`
 }
 
 // NewServers is the request for QuoteServers and CreateServers.
 type NewServers struct {
 	Cluster          string      `json:"cluster,omitempty" doc:"name or id of the cluster that they join; default: the only one"`
 	NewCluster       *NewCluster `json:"newCluster,omitempty" doc:"a cluster to create for them instead; without an endpoint, it gets the address of its first control plane"`
-	Account          string      `json:"account,omitempty" doc:"name or id of the Cloud project that pays; default: the only one"`
+	Account          string      `json:"account,omitempty" doc:"name or id of the Cloud project to bill; default: the only one"`
 	Type             string      `json:"type" doc:"server type, like cpx32"`
 	ControlPlaneType string      `json:"controlPlaneType,omitempty" doc:"server type of the control planes; default: type"`
-	Locations        []string    `json:"locations" doc:"the servers are spread over these; if one is sold out, the others are tried unless they cost more"`
-	ControlPlanes    int         `json:"controlPlanes,omitempty" doc:"how many control planes to create"`
-	Workers          int         `json:"workers,omitempty" doc:"how many workers to create; at most 100 servers in one request"`
+	Locations        []string    `json:"locations" doc:"locations to spread the servers across; if one is sold out, the others are tried unless they cost more"`
+	ControlPlanes    int         `json:"controlPlanes,omitempty" doc:"number of control planes to create"`
+	Workers          int         `json:"workers,omitempty" doc:"number of workers to create; at most 100 servers per request"`
 	Name             string      `json:"name,omitempty" doc:"the servers are named NAME-1, NAME-2 and so on; only for one role; default: CLUSTER-control-plane and CLUSTER-worker"`
-	Agreed           Price       `json:"agreed,omitzero" doc:"the monthly sum of the quote; nothing is ordered without it, or if today's net sum is higher"`
+	Agreed           Price       `json:"agreed,omitzero" doc:"quoted monthly cost; nothing is ordered without it, or if the current net cost is higher"`
 
 	// IdempotencyKey is sent as the Idempotency-Key header. Repeating a request with the same key returns its orders
 	// instead of ordering again, so set it if you retry CreateServers.
@@ -63,41 +63,41 @@ type Quote struct {
 	Cluster    string         `json:"cluster"`
 	NewCluster bool           `json:"newCluster,omitempty" doc:"the cluster would be created"`
 	Servers    []QuotedServer `json:"servers"`
-	Monthly    Price          `json:"monthly" doc:"the sum at today's prices, with IPv4 addresses, in whole cents"`
-	Notes      []string       `json:"notes,omitempty" doc:"sentences to read before agreeing"`
-	Replaces   []Order        `json:"replaces,omitempty" doc:"unfilled orders of the same cluster and role, which are dropped"`
-	Limits     string         `json:"limits,omitempty" doc:"a sentence on what the servers count against the project's limits"`
+	Monthly    Price          `json:"monthly" doc:"total at current prices, including IPv4 addresses, in whole cents"`
+	Notes      []string       `json:"notes,omitempty" doc:"notes to review before confirming"`
+	Replaces   []Order        `json:"replaces,omitempty" doc:"unfilled orders for the same cluster and role, which are cancelled"`
+	Limits     string         `json:"limits,omitempty" doc:"how the servers count against the project's limits"`
 	Seconds    int            `json:"seconds,omitempty" doc:"estimated time until all servers are nodes"`
 }
 
 // QuotedServer is a server of a quote.
 type QuotedServer struct {
-	Name     string `json:"name" doc:"it gets a higher number if the name is taken by then"`
+	Name     string `json:"name" doc:"the number is incremented if the name is taken by then"`
 	Role     string `json:"role" enum:"controlplane,worker"`
 	Type     string `json:"type"`
-	Location string `json:"location" doc:"where it is tried first"`
+	Location string `json:"location" doc:"preferred location"`
 	Monthly  Price  `json:"monthly"`
-	SoldOut  bool   `json:"soldOut,omitempty" doc:"Hetzner says so; orders often work all the same"`
+	SoldOut  bool   `json:"soldOut,omitempty" doc:"as reported by Hetzner; orders often succeed anyway"`
 }
 
 // Order is one Cloud server that the manager creates, from the wish to its deletion.
 type Order struct {
 	ID         string    `json:"id"`
-	Name       string    `json:"name" doc:"of its server"`
+	Name       string    `json:"name" doc:"server name"`
 	State      string    `json:"state" enum:"wanted,sent,created,joined,leaving,deleting,gone,dropped" doc:"wanted: no server exists; sent: one may exist; created: it exists; joined: its node was Ready"`
-	Cluster    string    `json:"cluster,omitempty" doc:"absent if the cluster is gone"`
+	Cluster    string    `json:"cluster,omitempty" doc:"absent if the cluster was deleted"`
 	Role       string    `json:"role" enum:"controlplane,worker"`
 	Type       string    `json:"type"`
-	Location   string    `json:"location" doc:"of the server, or else of its last or first try"`
-	Agreed     Price     `json:"agreed" doc:"the most that it may cost a month when it is created"`
+	Location   string    `json:"location" doc:"location of the server, or else of the last or first attempt"`
+	Agreed     Price     `json:"agreed" doc:"maximum monthly price at creation"`
 	ProviderID string    `json:"providerId,omitempty" doc:"Hetzner's id of the server"`
 	Server     string    `json:"server,omitempty" doc:"id of the server's record"`
-	Problem    string    `json:"problem,omitempty" doc:"why it has stopped"`
-	RetryAt    time.Time `json:"retryAt,omitzero" doc:"when it is tried again; absent: only if a person retries its operation"`
+	Problem    string    `json:"problem,omitempty" doc:"why it failed"`
+	RetryAt    time.Time `json:"retryAt,omitzero" doc:"time of the next attempt; absent: only if a user retries its operation"`
 	Actor      string    `json:"actor"`
 	CreatedAt  time.Time `json:"createdAt"`
 
-	Unfilled           bool `json:"unfilled,omitempty" doc:"it has failed without a server, and buys none unless a user retries it; never set in a node pool"`
+	Unfilled           bool `json:"unfilled,omitempty" doc:"it failed without creating a server, and creates none unless a user retries it; never set in a node pool"`
 	AwaitsControlPlane bool `json:"awaitsControlPlane,omitempty" doc:"its server would be the second control plane, and is not installed until there is a third"`
 }
 

@@ -12,13 +12,13 @@ import (
 type Person struct {
 	ID           string        `json:"id"`
 	Name         string        `json:"name"`
-	Roles        []RoleBinding `json:"roles" doc:"given by an administrator"`
-	GroupRoles   []RoleBinding `json:"groupRoles,omitempty" doc:"given to the person's groups at the provider of single sign-on"`
+	Roles        []RoleBinding `json:"roles" doc:"granted by an administrator"`
+	GroupRoles   []RoleBinding `json:"groupRoles,omitempty" doc:"granted through the user's SSO groups"`
 	Login        PersonLogin   `json:"login" doc:"password, password and code, invited, invitation expired or single sign-on; for admin also: switched off"`
 	CreatedAt    time.Time     `json:"createdAt,omitzero"`
-	LoginAt      time.Time     `json:"loginAt,omitzero" doc:"the last login; absent: none since the person was added or reset"`
+	LoginAt      time.Time     `json:"loginAt,omitzero" doc:"last login; absent: none since the user was added or reset"`
 	InvitedUntil time.Time     `json:"invitedUntil,omitzero"`
-	Tokens       []string      `json:"tokens,omitempty" doc:"names of the API tokens that end with the person"`
+	Tokens       []string      `json:"tokens,omitempty" doc:"names of the API tokens that are revoked with the user"`
 }
 
 // AllRoles returns the roles that were given to the person and to their groups. They add up.
@@ -47,18 +47,18 @@ const NoRole = "none"
 
 // PersonUpdate is the request to change a person's roles.
 type PersonUpdate struct {
-	Roles []RoleBinding `json:"roles" minItems:"1" doc:"each replaces the role in its cluster, or the role everywhere; the role none takes it away. Other roles stay"`
+	Roles []RoleBinding `json:"roles" minItems:"1" doc:"each replaces the role in its cluster, or the global role; the role none removes it. Other roles are kept"`
 }
 
 // PersonReset is the request to delete a person's password.
 type PersonReset struct {
-	SecondFactor bool `json:"secondFactor,omitempty" doc:"also delete the second factor"`
+	SecondFactor bool `json:"secondFactor,omitempty" doc:"also reset two-factor authentication (2FA)"`
 }
 
 // Invitation lets a person choose their password. It works once.
 type Invitation struct {
 	Person    Person    `json:"person"`
-	Link      string    `json:"link" doc:"shown only now; only a path if the manager has no public address"`
+	Link      string    `json:"link" doc:"shown only once; a relative path if the manager has no public address"`
 	ExpiresAt time.Time `json:"expiresAt"`
 }
 
@@ -66,7 +66,7 @@ type Invitation struct {
 type RemovedPerson struct {
 	ID     string   `json:"id"`
 	Name   string   `json:"name"`
-	Tokens []string `json:"tokens,omitempty" doc:"names of the API tokens that ended"`
+	Tokens []string `json:"tokens,omitempty" doc:"names of the revoked API tokens"`
 }
 
 // Session is a person's login in one browser.
@@ -74,10 +74,10 @@ type Session struct {
 	ID        string    `json:"id"`
 	Person    string    `json:"person"`
 	Login     string    `json:"login" doc:"password or single sign-on"`
-	Address   string    `json:"address" doc:"at the login"`
+	Address   string    `json:"address" doc:"client address at login"`
 	Browser   string    `json:"browser"`
 	StartedAt time.Time `json:"startedAt"`
-	SeenAt    time.Time `json:"seenAt" doc:"to the minute"`
+	SeenAt    time.Time `json:"seenAt" doc:"last activity, to the minute"`
 }
 
 // People lists the people.

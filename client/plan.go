@@ -12,12 +12,12 @@ type PlanRequest struct {
 	Layers  []PlannedLayer      `json:"layers,omitempty" doc:"new contents of layers"`
 	Publish []LayerRef          `json:"publish,omitempty" doc:"drafts to publish"`
 	Assign  []PlannedAssignment `json:"assign,omitempty" doc:"new assignments of servers"`
-	Cluster *PlannedCluster     `json:"cluster,omitempty" doc:"a change of a cluster's record"`
+	Cluster *PlannedCluster     `json:"cluster,omitempty" doc:"a change to a cluster's record"`
 	Servers []string            `json:"servers,omitempty" doc:"names or ids; absent: all servers that the change affects"`
 	Running bool                `json:"running,omitempty" doc:"compare with what the nodes run, not with the records"`
 	// NextInstall and Modernise have the same meaning as in LayerSave.
-	Modernise   bool `json:"modernise,omitempty" doc:"rewrite the submitted patches for the Talos version they are used with"`
-	NextInstall bool `json:"nextInstall,omitempty" doc:"running nodes keep the config that they have; the change is for their next install"`
+	Modernise   bool `json:"modernise,omitempty" doc:"migrate the submitted patches to the Talos version they are used with"`
+	NextInstall bool `json:"nextInstall,omitempty" doc:"running nodes keep their current config; the change applies to their next install"`
 }
 
 // PlannedLayer holds the proposed contents of a layer.
@@ -42,18 +42,18 @@ type PlannedCluster struct {
 type Plan struct {
 	Groups    []PlanGroup      `json:"groups" nullable:"false" doc:"servers whose configs change, grouped by identical change"`
 	Unchanged []PlanServer     `json:"unchanged" nullable:"false"`
-	Broken    []BrokenServers  `json:"broken" nullable:"false" doc:"servers whose configs could not be generated; a save would be refused"`
+	Broken    []BrokenServers  `json:"broken" nullable:"false" doc:"servers whose configs could not be generated; a save would be rejected"`
 	Silent    []BrokenServers  `json:"silent" nullable:"false" doc:"nodes that did not return their running config; they are compared with the records"`
 	Warnings  []BrokenServers  `json:"warnings,omitempty" doc:"warnings about the configs; they do not block a save"`
 	Reboots   int              `json:"reboots" required:"false" doc:"number of nodes that an apply would reboot, because their verdict has reboots or pending"`
 	Upgrades  []PendingUpgrade `json:"upgrades,omitempty" doc:"upgrades that nodes need, because an apply does not change their images"`
 	// Refusal is the error that saving the change would return.
-	Refusal *PlanRefusal `json:"refusal,omitempty" doc:"why a save would be refused; absent if it would not"`
+	Refusal *PlanRefusal `json:"refusal,omitempty" doc:"why a save would be rejected; absent if it would succeed"`
 }
 
 // PlanRefusal explains why saving a change would be rejected.
 type PlanRefusal struct {
-	Kind    Kind    `json:"kind,omitempty" doc:"kind of the error with which the save would be refused"`
+	Kind    Kind    `json:"kind,omitempty" doc:"error kind that the save would return"`
 	Message string  `json:"message"`
 	Hint    string  `json:"hint,omitempty"`
 	Way     string  `json:"way,omitempty" doc:"a field that would make the save succeed if set to true: modernise, nextInstall"`
@@ -63,7 +63,7 @@ type PlanRefusal struct {
 // PlanServer is a server in a plan.
 type PlanServer struct {
 	Ref
-	Node bool   `json:"node,omitempty" doc:"it runs as a node now"`
+	Node bool   `json:"node,omitempty" doc:"it is a running node"`
 	Note string `json:"note,omitempty" doc:"a consequence of its assignment, such as a node name that differs from the server's name"`
 }
 
@@ -96,16 +96,16 @@ type ConfigChange struct {
 	Path   string `json:"path"`
 	Old    any    `json:"old,omitempty"`
 	New    any    `json:"new,omitempty"`
-	Secret bool   `json:"secret,omitempty" doc:"the value is a secret and left out"`
+	Secret bool   `json:"secret,omitempty" doc:"the value is a secret and is omitted"`
 	By     string `json:"by,omitempty" doc:"when compared with a running node: who set the new value, or that only the node has the old one"`
 }
 
 // Verdict predicts how a node handles a change to its config.
 type Verdict struct {
 	TalosVersion string   `json:"talosVersion"`
-	Effect       string   `json:"effect" doc:"the strongest of the effects"`
+	Effect       string   `json:"effect" doc:"the most disruptive effect"`
 	Reboots      bool     `json:"reboots" doc:"Talos needs a reboot to apply it"`
-	Pending      bool     `json:"pending" doc:"accepted without a reboot, but fully effective only after the next one; an apply reboots the node, unless its mode says otherwise"`
+	Pending      bool     `json:"pending" doc:"accepted without a reboot, but fully effective only after the next one; an apply reboots the node, unless its mode prevents that"`
 	Refused      string   `json:"refused,omitempty" doc:"why the node would reject it"`
 	Services     []string `json:"services,omitempty" doc:"services that restart"`
 	Summary      string   `json:"summary"`
@@ -122,7 +122,7 @@ type BrokenServers struct {
 // ExplainedConfig is a redacted machine config with the origin of each line.
 type ExplainedConfig struct {
 	YAML     string          `json:"yaml"`
-	Lines    []string        `json:"lines" nullable:"false" doc:"the patch that set each line; empty: Talos' own"`
+	Lines    []string        `json:"lines" nullable:"false" doc:"the patch that set each line; empty: Talos default"`
 	Removed  []string        `json:"removed,omitempty" doc:"what patches removed"`
 	Idle     []string        `json:"idle,omitempty" doc:"patches that changed nothing"`
 	Warnings []BrokenServers `json:"warnings,omitempty" doc:"warnings about the config on this server"`

@@ -7,22 +7,22 @@ import (
 
 // Policy configures what a cluster does by itself in maintenance windows: Talos upgrades, and applies of the saved settings.
 type Policy struct {
-	Channel       string   `json:"channel,omitempty" enum:"patch,minor,pinned" doc:"which releases it follows: patch releases of its minor, later minors as well, or none. Absent: no upgrades"`
-	Windows       []string `json:"windows,omitempty" flag:"window" label:"maintenance windows" row:"windows" placeholder:"Sat 02:00-06:00" doc:"when nodes may begin: Sat 02:00-06:00, Mon-Fri 22:00-04:00, daily 01:00-05:00; a node in progress at the end still finishes"`
+	Channel       string   `json:"channel,omitempty" enum:"patch,minor,pinned" doc:"release channel: patch releases only, minor releases too, or none. Absent: no upgrades"`
+	Windows       []string `json:"windows,omitempty" flag:"window" label:"maintenance windows" row:"windows" placeholder:"Sat 02:00-06:00" doc:"when node updates may start: Sat 02:00-06:00, Mon-Fri 22:00-04:00, daily 01:00-05:00; a node in progress at the end still finishes"`
 	TimeZone      string   `json:"timeZone,omitempty" form:"zone" label:"time zone" placeholder:"Europe/Berlin" empty:"UTC" doc:"time zone of the windows, like Europe/Berlin"`
-	Freeze        []string `json:"freeze,omitempty" label:"days without maintenance" row:"no maintenance" placeholder:"2026-12-20..2027-01-06" doc:"days on which no window opens: 2026-12-24, or 2026-12-20..2027-01-06"`
-	Apply         bool     `json:"apply,omitempty" label:"apply saved settings in the windows" row:"applies settings" doc:"give nodes the saved settings in the windows, with a reboot if they need one; also if Talos is not upgraded"`
-	Approve       bool     `json:"approve,omitempty" label:"ask first" row:"asks first" doc:"a person approves each version, and each roll-out of saved settings; the policy asks as soon as there is one"`
-	Nodes         int      `json:"nodes,omitempty" flag:"max-nodes" minimum:"0" label:"nodes in one window" row:"nodes a window" placeholder:"all" doc:"how many nodes begin in one window; 0 is all"`
-	Canary        string   `json:"canary,omitempty" label:"nodes that go first" row:"go first" placeholder:"worker-1" doc:"nodes that get a version or saved settings first: their names, or a selector such as role=worker,location=fsn1; empty for none"`
-	CanaryCluster string   `json:"canaryCluster,omitempty" form:"first" label:"cluster that goes first" row:"waits for cluster" doc:"cluster that has to run a version first; empty for none"`
-	Soak          string   `json:"soak,omitempty" label:"the others wait for" row:"others wait" placeholder:"72h" doc:"how long the others wait after the first nodes or the first cluster, like 72h"`
+	Freeze        []string `json:"freeze,omitempty" label:"freeze dates" row:"freeze dates" placeholder:"2026-12-20..2027-01-06" doc:"dates without maintenance: 2026-12-24, or 2026-12-20..2027-01-06"`
+	Apply         bool     `json:"apply,omitempty" label:"auto-apply machine config" row:"auto-apply" doc:"apply saved machine configs during the windows, rebooting if needed, even without a Talos upgrade"`
+	Approve       bool     `json:"approve,omitempty" label:"require confirmation" row:"confirmation" doc:"a user must confirm each version and each config rollout; the policy prompts as soon as one is available"`
+	Nodes         int      `json:"nodes,omitempty" flag:"max-nodes" minimum:"0" label:"nodes per window" row:"nodes per window" placeholder:"all" doc:"maximum number of nodes to start per window; 0 for all"`
+	Canary        string   `json:"canary,omitempty" label:"canary nodes" row:"canary nodes" placeholder:"worker-1" doc:"nodes that get a version or config change first: names, or a selector such as role=worker,location=fsn1; empty for none"`
+	CanaryCluster string   `json:"canaryCluster,omitempty" form:"first" label:"canary cluster" row:"canary cluster" doc:"cluster that must run a version first; empty for none"`
+	Soak          string   `json:"soak,omitempty" label:"soak time" row:"soak time" placeholder:"72h" doc:"how long to wait after the canary nodes or canary cluster, like 72h"`
 }
 
 // PolicyState is a policy with its next action.
 type PolicyState struct {
 	Policy
-	Next      string `json:"next" doc:"what it does next, and when"`
+	Next      string `json:"next" doc:"the next action and its time"`
 	Stopped   bool   `json:"stopped,omitempty" doc:"it needs attention"`
 	Operation string `json:"operation,omitempty" doc:"id of the operation that is running for it, or that stopped it"`
 }

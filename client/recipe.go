@@ -9,7 +9,7 @@ import (
 type Recipe struct {
 	Name        string            `json:"name"`
 	Title       string            `json:"title"`
-	Group       string            `json:"group" doc:"heading in the catalogue: system, network, disks, …"`
+	Group       string            `json:"group" doc:"catalog category: system, network, disks, …"`
 	Description string            `json:"description"`
 	Traps       []string          `json:"traps,omitempty"`
 	Roles       []string          `json:"roles,omitempty" doc:"roles that it applies to; absent: every role"`
@@ -63,7 +63,7 @@ type RecipeUse struct {
 	LayerSave
 	TalosVersion string         `json:"talosVersion,omitempty" doc:"target version; absent: the version of the clusters that use the layer, or the newest without a layer"`
 	Parameters   map[string]any `json:"parameters,omitempty" doc:"values by name, as JSON values or equivalent strings"`
-	Layer        *LayerRef      `json:"layer,omitempty" doc:"layer that gets the patches; absent: they are only shown"`
+	Layer        *LayerRef      `json:"layer,omitempty" doc:"layer to save the patches in; absent: preview only"`
 	As           string         `json:"as,omitempty" doc:"name for its patches instead of the recipe's name, to use a recipe twice"`
 	DryRun       bool           `json:"dryRun,omitempty" doc:"only show what would change in the layer"`
 	Schematic    string         `json:"schematic,omitempty" doc:"name or id of the schematic that receives the recipe's extensions and kernel arguments; a new name creates one"`
@@ -75,11 +75,11 @@ type RecipeResult struct {
 	TalosVersion string   `json:"talosVersion"`
 	Patches      []Patch  `json:"patches" nullable:"false" doc:"with [secret] in place of secrets"`
 	Removed      []string `json:"removed,omitempty" doc:"patches of an earlier use that the recipe no longer generates"`
-	Extensions   []string `json:"extensions,omitempty" doc:"they belong in the schematic"`
-	KernelArgs   []string `json:"kernelArgs,omitempty" doc:"they belong in the schematic"`
+	Extensions   []string `json:"extensions,omitempty" doc:"extensions required in the schematic"`
+	KernelArgs   []string `json:"kernelArgs,omitempty" doc:"kernel arguments required in the schematic"`
 	Schematics   []string `json:"schematics,omitempty" doc:"names of the schematics of the layer's servers, empty for the plain one; only if something must be added to them"`
 	Schematic    *Ref     `json:"schematic,omitempty" doc:"the schematic that was updated"`
-	Notes        []string `json:"notes,omitempty" doc:"what is left to do"`
+	Notes        []string `json:"notes,omitempty" doc:"remaining manual steps"`
 	Plan         *Plan    `json:"plan,omitempty" doc:"effect of the changed layer on machine configs"`
 	Saved        bool     `json:"saved"`
 	Layer        *Layer   `json:"layer,omitempty" doc:"the layer as saved"`

@@ -3,8 +3,8 @@ package client
 // RoleBinding gives a role in one cluster, or everywhere.
 type RoleBinding struct {
 	Role    string `json:"role" doc:"reader, operator or administrator"`
-	Cluster string `json:"cluster,omitempty" doc:"name of a cluster; absent: everywhere"`
-	Secrets bool   `json:"secrets,omitempty" doc:"may also read secrets"`
+	Cluster string `json:"cluster,omitempty" doc:"name of a cluster; absent: global"`
+	Secrets bool   `json:"secrets,omitempty" doc:"includes permission to read secrets"`
 }
 
 // BindRole returns the bindings of one role in each of the clusters, or everywhere if there are none.

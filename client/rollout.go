@@ -11,7 +11,7 @@ type Rolled struct {
 	Node      string `json:"node,omitempty" doc:"name of the node, if it differs"`
 	Turn      string `json:"turn" enum:"waiting,under way,done,failed,left out"`
 	Operation string `json:"operation,omitempty" doc:"id of the operation on this node"`
-	Why       string `json:"why,omitempty" doc:"why it failed or was left out"`
+	Why       string `json:"why,omitempty" doc:"why it failed or was skipped"`
 }
 
 // PauseOperation keeps a roll-out from starting on further nodes until it is resumed.
@@ -32,7 +32,7 @@ func (c *Client) StopOperation(ctx context.Context, id string) (Operation, error
 // LeftOut is the request for LeaveOut.
 type LeftOut struct {
 	Node string `json:"node" minLength:"1" doc:"its name, or the name, address or id of its server"`
-	Why  string `json:"why,omitempty" doc:"reason; the roll-out shows it"`
+	Why  string `json:"why,omitempty" doc:"reason to record in the rollout"`
 }
 
 // LeaveOut excludes a node from a roll-out that has not started on it yet.
@@ -43,8 +43,8 @@ func (c *Client) LeaveOut(ctx context.Context, id string, node LeftOut) (Operati
 // Blocker is an operation that cannot go on without a person: it asks a question, or is a paused roll-out with no node in progress.
 type Blocker struct {
 	Operation Operation `json:"operation" doc:"without its steps"`
-	PausedBy  string    `json:"pausedBy,omitempty" doc:"absent if it asks"`
-	Blocks    []string  `json:"blocks" nullable:"false" doc:"its own id, and the ids of the operations that cannot end before it goes on"`
+	PausedBy  string    `json:"pausedBy,omitempty" doc:"absent if it needs input"`
+	Blocks    []string  `json:"blocks" nullable:"false" doc:"its own id, and the ids of the operations that it blocks"`
 }
 
 // Blockers lists the operations that need a person.

@@ -11,20 +11,20 @@ import (
 type Schematic struct {
 	ID        string           `json:"id"`
 	Name      string           `json:"name"`
-	FactoryID string           `json:"factoryID" doc:"its id at the image factory: sha256 of its contents, hex"`
-	YAML      string           `json:"yaml" doc:"as it was written"`
+	FactoryID string           `json:"factoryID" doc:"Image Factory id: sha256 of its contents, hex"`
+	YAML      string           `json:"yaml" doc:"as submitted"`
 	Parts     *SchematicParts  `json:"parts,omitempty" doc:"the YAML as fields; absent if it cannot be parsed"`
-	SameAs    []string         `json:"sameAs,omitempty" doc:"other schematics with the same contents, which the factory builds once"`
-	Upgrades  []PendingUpgrade `json:"upgrades,omitempty" doc:"upgrades that its nodes need to get the images of their settings; not in lists"`
+	SameAs    []string         `json:"sameAs,omitempty" doc:"other schematics with the same contents, which share an image"`
+	Upgrades  []PendingUpgrade `json:"upgrades,omitempty" doc:"upgrades that its nodes need to run their configured images; not in lists"`
 	CreatedAt time.Time        `json:"createdAt"`
 }
 
 // SchematicParts holds the customisations of a schematic as fields.
 type SchematicParts struct {
-	Extensions    []string    `json:"extensions,omitempty" doc:"official extensions; the folder siderolabs/ may be left out"`
-	KernelArgs    []string    `json:"kernelArgs,omitempty" doc:"added to the arguments of Talos; -name removes the arguments of that name"`
+	Extensions    []string    `json:"extensions,omitempty" doc:"official extensions; the siderolabs/ prefix is optional"`
+	KernelArgs    []string    `json:"kernelArgs,omitempty" doc:"added to the Talos defaults; -name removes the arguments with that name"`
 	Meta          []MetaValue `json:"meta,omitempty"`
-	Overlay       *Overlay    `json:"overlay,omitempty" doc:"what a board with arm64 needs to boot"`
+	Overlay       *Overlay    `json:"overlay,omitempty" doc:"boot support for an arm64 board"`
 	Bootloader    string      `json:"bootloader,omitempty" enum:"auto,dual-boot,sd-boot,grub" doc:"absent: Talos chooses"`
 	SecureBoot    *SecureBoot `json:"secureBoot,omitempty"`
 	SectorSize    uint        `json:"sectorSize,omitempty" doc:"sector size of disk images, 512 or 4096 bytes; absent: 512"`
@@ -33,14 +33,14 @@ type SchematicParts struct {
 
 // MetaValue is a key and value for the META partition.
 type MetaValue struct {
-	Key   uint8  `json:"key" doc:"10 is the network of the metal platform, 12 to 14 are free for your own use"`
+	Key   uint8  `json:"key" doc:"10 is the metal platform's network config; 12 to 14 are reserved for users"`
 	Value string `json:"value"`
 }
 
 // Overlay selects the files that a single-board computer needs to boot.
 type Overlay struct {
 	Name    string         `json:"name" doc:"rpi_generic"`
-	Image   string         `json:"image,omitempty" doc:"absent: looked up at the factory"`
+	Image   string         `json:"image,omitempty" doc:"absent: looked up in the Image Factory"`
 	Options map[string]any `json:"options,omitempty" doc:"options that the overlay defines"`
 }
 
@@ -54,10 +54,10 @@ type SecureBoot struct {
 // at the factory, so they must not contain secrets.
 type NewSchematic struct {
 	Name         string          `json:"name" doc:"1 to 63 of a-z, 0-9 and '-'"`
-	YAML         string          `json:"yaml,omitempty" doc:"customization as the image factory takes it"`
+	YAML         string          `json:"yaml,omitempty" doc:"customization in Image Factory format"`
 	Parts        *SchematicParts `json:"parts,omitempty"`
 	TalosVersion string          `json:"talosVersion,omitempty" doc:"version in which extensions and overlays are looked up; absent: the newest"`
-	Unchecked    bool            `json:"unchecked,omitempty" doc:"save it even if the factory does not have everything, or does not answer"`
+	Unchecked    bool            `json:"unchecked,omitempty" doc:"save even if the Image Factory lacks a component or is unreachable"`
 }
 
 // SchematicUpdate is the request for UpdateSchematic. Running machines are not changed.
@@ -65,16 +65,16 @@ type SchematicUpdate struct {
 	Name         string          `json:"name,omitempty" doc:"new name; absent: unchanged"`
 	YAML         *string         `json:"yaml,omitempty" doc:"replaces the old contents"`
 	Parts        *SchematicParts `json:"parts,omitempty" doc:"replaces the old contents, or is added to the new YAML"`
-	FactoryID    string          `json:"factoryID,omitempty" doc:"factory id that you changed; a conflict if it is not the current one; absent: not checked"`
+	FactoryID    string          `json:"factoryID,omitempty" doc:"factory id that the change is based on; a conflict if it is outdated; absent: not checked"`
 	TalosVersion string          `json:"talosVersion,omitempty" doc:"version in which extensions and overlays are looked up; absent: the versions of the clusters that use it"`
-	Unchecked    bool            `json:"unchecked,omitempty" doc:"change it even if the factory does not have everything, or does not answer"`
+	Unchecked    bool            `json:"unchecked,omitempty" doc:"save even if the Image Factory lacks a component or is unreachable"`
 }
 
 // SchematicReport lists the parts of a schematic that a Talos version lacks. No image can be built while anything is missing.
 type SchematicReport struct {
 	TalosVersion string             `json:"talosVersion"`
 	Missing      []MissingPart      `json:"missing,omitempty"`
-	Renamed      []RenamedExtension `json:"renamed,omitempty" doc:"extensions that have another name in this version"`
+	Renamed      []RenamedExtension `json:"renamed,omitempty" doc:"extensions that were renamed in this version"`
 	UsedBy       []string           `json:"usedBy,omitempty" doc:"clusters and servers with this version that use the schematic"`
 }
 
@@ -83,7 +83,7 @@ type MissingPart struct {
 	Kind    string   `json:"kind" enum:"extension,overlay,feature"`
 	Name    string   `json:"name"`
 	Text    string   `json:"text,omitempty" doc:"details"`
-	Nearest []string `json:"nearest,omitempty" doc:"similar names that the version has"`
+	Nearest []string `json:"nearest,omitempty" doc:"similar names in this version"`
 }
 
 // RenamedExtension is an extension that has another name in a Talos version.

@@ -7,7 +7,7 @@ import (
 
 // SealKey describes the key that encrypts secrets in the database. The key itself is never returned.
 type SealKey struct {
-	ID     string `json:"id" doc:"a public name of the key"`
+	ID     string `json:"id" doc:"public identifier of the key"`
 	Place  string `json:"place" doc:"where the key is stored"`
 	Sealed int    `json:"sealed" doc:"number of secrets that were just encrypted with it"`
 }

@@ -29,51 +29,51 @@ const (
 type Server struct {
 	ID                 string          `json:"id"`
 	Name               string          `json:"name" doc:"name at the provider"`
-	UseID              bool            `json:"useID,omitempty" doc:"name it by its id in commands and routes, because its name may mean another server"`
+	UseID              bool            `json:"useID,omitempty" doc:"the name is ambiguous: use the id in commands and routes"`
 	Account            Ref             `json:"account"`
 	Provider           string          `json:"provider" enum:"hetzner_cloud,hetzner_robot,manual"`
-	ProviderID         string          `json:"providerID" doc:"Robot server number or Cloud server id; ADDRESS:PORT of SSH if it was added by hand"`
+	ProviderID         string          `json:"providerID" doc:"Robot server number or Cloud server id; SSH ADDRESS:PORT if it was added manually"`
 	Product            string          `json:"product,omitempty" doc:"AX41-NVMe, cx23, …"`
 	Location           string          `json:"location,omitempty" doc:"FSN1-DC8, fsn1, …"`
 	Architecture       string          `json:"architecture,omitempty" enum:"amd64,arm64"`
 	State              string          `json:"state" enum:"known,installing,configured,ready,unhealthy,broken" doc:"state of the server in this manager"`
 	Condition          *Condition      `json:"condition,omitempty" doc:"summary of its health"`
-	Status             string          `json:"status,omitempty" doc:"the provider's own word: ready, running, …"`
+	Status             string          `json:"status,omitempty" doc:"status reported by the provider: ready, running, …"`
 	Power              string          `json:"power" enum:"on,off,unknown"`
-	Locked             bool            `json:"locked,omitempty" doc:"the provider is busy with it"`
+	Locked             bool            `json:"locked,omitempty" doc:"locked by a provider action"`
 	IPv4               string          `json:"ipv4,omitempty"`
 	IPv6               string          `json:"ipv6,omitempty" doc:"host address"`
 	IPv6Network        string          `json:"ipv6Network,omitempty" doc:"2001:db8:10:20::/64"`
 	VSwitch            *Ref            `json:"vSwitch,omitempty"`
 	Cancelled          bool            `json:"cancelled,omitempty" doc:"the contract is cancelled"`
 	Assignment         *Assignment     `json:"assignment,omitempty" doc:"cluster, role, disk and config; absent: none"`
-	Operation          *Active         `json:"operation,omitempty" doc:"the operation that runs on it now"`
+	Operation          *Active         `json:"operation,omitempty" doc:"its active operation"`
 	Facts              *Facts          `json:"facts,omitempty" doc:"its hardware, read in the rescue system; not in lists"`
-	Changes            []Change        `json:"changes,omitempty" doc:"changes of its hardware, newest first; not in lists"`
-	Installed          *Installed      `json:"installed,omitempty" doc:"what an install wrote last; not in lists"`
-	Lost               *Lost           `json:"lost,omitempty" doc:"set if it was given up as lost and has not been installed since; not in lists"`
-	UUIDOverride       string          `json:"uuidOverride,omitempty" doc:"UUID that META gives to Talos in place of the board's"`
-	RanAs              string          `json:"ranAs,omitempty" doc:"UUID that its Talos last reported"`
-	TalosVersion       string          `json:"talosVersion,omitempty" doc:"version that its node was last seen to run"`
+	Changes            []Change        `json:"changes,omitempty" doc:"hardware changes, newest first; not in lists"`
+	Installed          *Installed      `json:"installed,omitempty" doc:"details of the last install; not in lists"`
+	Lost               *Lost           `json:"lost,omitempty" doc:"set if it was marked as lost and has not been reinstalled; not in lists"`
+	UUIDOverride       string          `json:"uuidOverride,omitempty" doc:"UUID in META that overrides the board's"`
+	RanAs              string          `json:"ranAs,omitempty" doc:"UUID last reported by Talos"`
+	TalosVersion       string          `json:"talosVersion,omitempty" doc:"version last reported by its node"`
 	WantedTalosVersion string          `json:"wantedTalosVersion,omitempty" doc:"target version of its node, if it differs from the running one; not in lists"`
-	KubernetesVersion  string          `json:"kubernetesVersion,omitempty" doc:"version that its node was last seen to run"`
+	KubernetesVersion  string          `json:"kubernetesVersion,omitempty" doc:"version last reported by its node"`
 	HostKeys           []string        `json:"hostKeys,omitempty" doc:"host keys of its rescue system, as a user entered them: SHA256:…"`
 	UUIDProblem        string          `json:"uuidProblem,omitempty" doc:"why its SMBIOS UUID cannot be used"`
-	UUIDMail           string          `json:"uuidMail,omitempty" doc:"mail to send to Hetzner about it"`
-	Differs            int             `json:"differs,omitempty" doc:"number of fields in which its node's running config differs from the settings"`
+	UUIDMail           string          `json:"uuidMail,omitempty" doc:"email to send to Hetzner about it"`
+	Differs            int             `json:"differs,omitempty" doc:"config drift: number of fields that differ between the running and saved machine config"`
 	DiffersSince       time.Time       `json:"differsSince,omitzero"`
-	Upgrade            *PendingUpgrade `json:"upgrade,omitempty" doc:"the upgrade that its node needs to get the image of its settings"`
-	Trial              *Trial          `json:"trial,omitempty" doc:"the machine config that its node has on trial; not in lists"`
-	AtReboot           *AtReboot       `json:"atReboot,omitempty" doc:"settings that take effect at its node's next boot"`
+	Upgrade            *PendingUpgrade `json:"upgrade,omitempty" doc:"the upgrade that its node needs to run the configured image"`
+	Trial              *Trial          `json:"trial,omitempty" doc:"the machine config applied in try mode; not in lists"`
+	AtReboot           *AtReboot       `json:"atReboot,omitempty" doc:"changes that take effect at its node's next boot"`
 	CreatedAt          time.Time       `json:"createdAt,omitzero" doc:"when it was created at the provider"`
 	SeenAt             time.Time       `json:"seenAt,omitzero" doc:"last listing that contained it"`
 	MissingSince       time.Time       `json:"missingSince,omitzero" doc:"when its account stopped listing it"`
-	ConfigRequest      *ConfigRequest  `json:"configRequest,omitempty" doc:"it asks for a machine config, and no install waits for it; absent in lists"`
+	ConfigRequest      *ConfigRequest  `json:"configRequest,omitempty" doc:"it requests a machine config, but no install is pending; not in lists"`
 }
 
 // ConfigRequest records that a server asks for a machine config and gets none.
 type ConfigRequest struct {
-	At   time.Time `json:"at" doc:"of the newest event about it; there is one an hour"`
+	At   time.Time `json:"at" doc:"time of the latest event; one is recorded per hour"`
 	Hint string    `json:"hint" doc:"how to install it"`
 }
 
@@ -107,10 +107,10 @@ type Assignment struct {
 	HostnameNote  string `json:"hostnameNote,omitempty" doc:"consequences of a node name that differs from the server's name at Hetzner"`
 	Config        *Ref   `json:"config,omitempty" doc:"absent: the cluster's"`
 	Schematic     *Ref   `json:"schematic,omitempty" doc:"absent: the cluster's"`
-	SchematicNote string `json:"schematicNote,omitempty" doc:"why its node may not run the schematic of its settings, if upgrade does not say so; not in lists"`
+	SchematicNote string `json:"schematicNote,omitempty" doc:"why its node might not run the configured schematic, if not covered by upgrade; not in lists"`
 	PrivateIP     string `json:"privateIP,omitempty"`
 	InstallDisk   string `json:"installDisk,omitempty" doc:"WWID (eui.…, naa.…), serial:… or rule:…; absent: the only disk of 10 GB or more"`
-	DiskPolicy    string `json:"diskPolicy,omitempty" enum:"clean-only,wipe-ours,wipe-all" doc:"what an install may overwrite without a question; absent: the policy of the cluster"`
+	DiskPolicy    string `json:"diskPolicy,omitempty" enum:"clean-only,wipe-ours,wipe-all" doc:"what an install may overwrite without confirmation; absent: the cluster's policy"`
 	EphemeralDisk string `json:"ephemeralDisk,omitempty" doc:"wwid:… of a disk or uuid:… of an md array"`
 	Patch         string `json:"patch,omitempty" doc:"the server's own patch, YAML, with [secret] in place of secrets; not in lists"`
 	Draft         bool   `json:"draft,omitempty" doc:"a draft: publish it before you install the server"`
@@ -133,8 +133,8 @@ type ServerFilter struct {
 	Conditions []string `query:"condition" doc:"any of these, comma-separated" enum:"free,not-installed,runs-already,busy,joining,ready,not-ready,stopped,asks,in-rescue,missing"`
 	Role       string   `query:"role" enum:"controlplane,worker"`
 	Location   string   `query:"location" doc:"FSN1-DC8, fsn1, …"`
-	Problem    string   `query:"problem" enum:"uuid,gone,draft,config,reboot" doc:"uuid: it is missing, a placeholder or a duplicate; gone: missing or cancelled, and in a cluster; draft: its assignment is a draft; config: its node's running config differs from the settings; reboot: its node has settings that wait for its next boot"`
-	Search     string   `query:"search" doc:"part of name, hostname, address, product, location or provider id, in any case"`
+	Problem    string   `query:"problem" enum:"uuid,gone,draft,config,reboot" doc:"uuid: missing, a placeholder or a duplicate; gone: missing or cancelled, but in a cluster; draft: its assignment is a draft; config: its node has config drift; reboot: its node has changes pending a reboot"`
+	Search     string   `query:"search" doc:"part of name, hostname, address, product, location or provider id; case-insensitive"`
 	Missing    bool     `query:"missing" doc:"also include servers that their accounts no longer list"`
 	Sort       string   `query:"sort" doc:"name (default), hostname, product, location, state, power, role, private, cores, memory, disks, seen or created; a leading - reverses the order"`
 	Limit      int      `query:"limit" minimum:"0" doc:"0: all"`
@@ -143,30 +143,30 @@ type ServerFilter struct {
 
 // NewServer is the request for AddServer. The server must run a rescue system with root SSH, or Talos in maintenance mode.
 type NewServer struct {
-	Name         string `json:"name" flag:"-" doc:"a DNS label that no other server has"`
-	Address      string `json:"address" flag:"-" doc:"IP address of its rescue system or Talos, with the port of SSH unless it is 22"`
-	HostKey      string `json:"hostKey,omitempty" label:"host key" placeholder:"SHA256:…" doc:"fingerprints of the SSH host keys of its rescue system, SHA256:…; without them, the first key that answers is trusted, for one operation"`
-	Architecture string `json:"architecture,omitempty" label:"architecture" enum:"amd64,arm64" empty:"amd64" doc:"architecture of its processors"`
-	Account      string `json:"account,omitempty" label:"account" placeholder:"manual" empty:"manual" doc:"account for such servers, by name or id; a new name creates an account"`
+	Name         string `json:"name" flag:"-" doc:"a DNS label, unique among servers"`
+	Address      string `json:"address" flag:"-" doc:"IP address of its rescue system or Talos, with the SSH port if not 22"`
+	HostKey      string `json:"hostKey,omitempty" label:"host key" placeholder:"SHA256:…" doc:"SSH host key fingerprints of its rescue system, SHA256:…; if omitted, the first key presented is trusted for one operation"`
+	Architecture string `json:"architecture,omitempty" label:"architecture" enum:"amd64,arm64" empty:"amd64" doc:"CPU architecture"`
+	Account      string `json:"account,omitempty" label:"account" placeholder:"manual" empty:"manual" doc:"account for manually added servers, by name or id; created if it does not exist"`
 }
 
 // Probed is the result of ProbeServer.
 type Probed struct {
 	Found       string `json:"found" enum:"nothing,rescue,installed,stranger,maintenance,talos"`
-	Text        string `json:"text" doc:"the result as a sentence"`
+	Text        string `json:"text" doc:"the result as text"`
 	Hint        string `json:"hint,omitempty" doc:"what to do next"`
-	HostKey     string `json:"hostKey,omitempty" doc:"fingerprint of the SSH host key that answered"`
-	Certificate string `json:"certificate,omitempty" doc:"fingerprint of the Talos certificate that answered"`
+	HostKey     string `json:"hostKey,omitempty" doc:"fingerprint of the presented SSH host key"`
+	Certificate string `json:"certificate,omitempty" doc:"fingerprint of the presented Talos certificate"`
 	Facts       *Facts `json:"facts,omitempty" doc:"its hardware"`
 }
 
 // ServerChange is a partial update of a server. Nil fields stay unchanged.
 type ServerChange struct {
 	Name    *string `json:"name,omitempty" flag:"-" doc:"new name, a DNS label"`
-	VSwitch *string `json:"vSwitch,omitempty" flag:"-" doc:"id of the vSwitch to move a dedicated server into; empty takes it out"`
-	Address *string `json:"address,omitempty" doc:"for a server that was added by hand: IP address, with the port of SSH unless it is 22"`
+	VSwitch *string `json:"vSwitch,omitempty" flag:"-" doc:"id of the vSwitch to attach a dedicated server to; empty detaches it"`
+	Address *string `json:"address,omitempty" doc:"for a manually added server: IP address, with the SSH port if not 22"`
 	UUID    *string `json:"uuidOverride,omitempty" flag:"-" doc:"UUID that the next install writes to META, to override the board's; empty: the board's"`
-	HostKey *string `json:"hostKey,omitempty" doc:"for a server that was added by hand: fingerprints of its rescue system's host keys, SHA256:…; empty: none is known"`
+	HostKey *string `json:"hostKey,omitempty" doc:"for a manually added server: host key fingerprints of its rescue system, SHA256:…; empty: unknown"`
 }
 
 // AssignmentChange is a partial update of an assignment. A nil field stays unchanged, and an empty one is cleared. An empty
@@ -179,13 +179,13 @@ type AssignmentChange struct {
 	Hostname      *string `json:"hostname,omitempty" doc:"name of the node; empty: the server's name, without its domain"`
 	PrivateIP     *string `json:"privateIP,omitempty" label:"private address" placeholder:"10.0.1.1" doc:"address in the private network of the cluster, without prefix length; may be empty"`
 	InstallDisk   *string `json:"installDisk,omitempty" flag:"disk" doc:"disk to install on: WWID (eui.…, naa.…), serial:…, or rule:smallest,transport=nvme, also with size>=400GB or model=SAMSUNG*; empty: the only one of 10 GB or more"`
-	DiskPolicy    *string `json:"diskPolicy,omitempty" values:"clean-only,wipe-ours,wipe-all" doc:"what an install may overwrite without a question; empty: as for the cluster"`
+	DiskPolicy    *string `json:"diskPolicy,omitempty" values:"clean-only,wipe-ours,wipe-all" doc:"what an install may overwrite without confirmation; empty: the cluster's policy"`
 	EphemeralDisk *string `json:"ephemeralDisk,omitempty" doc:"disk (wwid:…) or md array (uuid:…) for the EPHEMERAL volume"`
 	Patch         *string `json:"patch,omitempty" doc:"patch for this server, YAML; empty removes it"`
-	Modernise     bool    `json:"modernise,omitempty" flag:"migrate" doc:"rewrite the patch for the Talos version of the cluster; parts that belong in the schematic stay in a comment"`
-	Draft         bool    `json:"draft,omitempty" doc:"save it as a draft, even if the config would break; publish it before you install"`
+	Modernise     bool    `json:"modernise,omitempty" flag:"migrate" doc:"migrate the patch to the cluster's Talos version; parts that belong in the schematic are kept as a comment"`
+	Draft         bool    `json:"draft,omitempty" doc:"save as a draft, even if the config is invalid; publish it before you install"`
 	NextInstall   bool    `json:"nextInstall,omitempty" form:"-" doc:"if the change would break its running node, save it for the node's next install"`
-	Force         bool    `json:"force,omitempty" form:"-" doc:"remove a control plane even if etcd still counts it as a member"`
+	Force         bool    `json:"force,omitempty" form:"-" doc:"remove a control plane even if it is still an etcd member"`
 }
 
 // MachineConfig is a server's machine config, rendered from the current records.
@@ -196,7 +196,7 @@ type MachineConfig struct {
 	Revision          string `json:"revision,omitempty" doc:"revision of the config: sha256 of its contents, hex"`
 	TalosVersion      string `json:"talosVersion"`
 	KubernetesVersion string `json:"kubernetesVersion"`
-	Secrets           bool   `json:"secrets" doc:"whether secrets are in it, or [secret] in their place"`
+	Secrets           bool   `json:"secrets" doc:"whether secrets are included, rather than shown as [secret]"`
 	YAML              string `json:"yaml"`
 }
 
@@ -243,7 +243,7 @@ func (c *Client) AssignServer(ctx context.Context, ref string, change Assignment
 
 // UUIDRecovery is the request for RecoverUUID.
 type UUIDRecovery struct {
-	UUID string `json:"uuid,omitempty" doc:"absent: the UUID that its Talos last reported"`
+	UUID string `json:"uuid,omitempty" doc:"absent: the UUID last reported by Talos"`
 }
 
 // RecoverUUID starts an operation that restores a node's former UUID through META, after its mainboard was replaced.

@@ -8,12 +8,12 @@ import (
 // ServerNames is the request for ResolveServers.
 type ServerNames struct {
 	Names   []string `json:"names" maxItems:"10000" doc:"names of servers or nodes, addresses, ids or short ids"`
-	Cluster string   `json:"cluster,omitempty" doc:"look only in this cluster: name or id"`
+	Cluster string   `json:"cluster,omitempty" doc:"search only this cluster: name or id"`
 }
 
 // ResolvedName is a name with the servers that it means.
 type ResolvedName struct {
-	Name    string      `json:"name" doc:"as it was given"`
+	Name    string      `json:"name" doc:"as requested"`
 	Servers []Candidate `json:"servers" nullable:"false" doc:"none if the name is unknown, several if it is ambiguous"`
 }
 
@@ -21,7 +21,7 @@ type ResolvedName struct {
 type Candidate struct {
 	ID      string `json:"id"`
 	Name    string `json:"name"`
-	Node    string `json:"node,omitempty" doc:"name of its node; absent: it is in no cluster"`
+	Node    string `json:"node,omitempty" doc:"name of its node; absent: unassigned"`
 	Cluster string `json:"cluster,omitempty" doc:"name of its cluster"`
 	Address string `json:"address,omitempty"`
 	State   string `json:"state" doc:"state of the server, or missing if its account no longer lists it"`

@@ -10,14 +10,14 @@ import (
 // Group is a group at the provider of single sign-on.
 type Group struct {
 	Name   string        `json:"name"`
-	Roles  []RoleBinding `json:"roles" doc:"what its members get; empty for a group that people only came with"`
+	Roles  []RoleBinding `json:"roles" doc:"roles granted to its members; empty for a group only seen at login"`
 	People []string      `json:"people,omitempty" doc:"its members who have logged in"`
 }
 
 // GroupChange is the request for SetGroup.
 type GroupChange struct {
 	Name  string        `json:"name" doc:"exactly as the provider sends it"`
-	Roles []RoleBinding `json:"roles" doc:"each replaces the group's role in its cluster, or its role everywhere; the role none takes it away. Other roles stay"`
+	Roles []RoleBinding `json:"roles" doc:"each replaces the group's role in its cluster, or its global role; the role none removes it. Other roles are kept"`
 }
 
 // Identity is a person's account at the provider of single sign-on.
@@ -27,8 +27,8 @@ type Identity struct {
 	Subject     string    `json:"subject"`
 	Groups      []string  `json:"groups,omitempty"`
 	Claims      []string  `json:"claims,omitempty" doc:"names of the claims that the provider sent"`
-	ConfirmedAt time.Time `json:"confirmedAt,omitzero" doc:"when the provider last vouched for the person; absent after it refused"`
-	Blocked     bool      `json:"blocked,omitempty" doc:"the person was removed here, and cannot log in"`
+	ConfirmedAt time.Time `json:"confirmedAt,omitzero" doc:"when the provider last verified the user; absent after a rejection"`
+	Blocked     bool      `json:"blocked,omitempty" doc:"the user was removed from the manager and cannot log in"`
 	Problem     string    `json:"problem,omitempty"`
 }
 

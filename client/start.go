@@ -15,11 +15,11 @@ type OperationPreview struct {
 	Takes    string       `json:"takes,omitempty" doc:"what would be lost"`
 	Guards   []string     `json:"guards,omitempty" doc:"its safeguards"`
 	Finds    string       `json:"finds,omitempty" doc:"the current situation, if there is nothing to confirm"`
-	Question string       `json:"question,omitempty" doc:"the question that it asks before it begins, unless it is started with yes"`
+	Question string       `json:"question,omitempty" doc:"the confirmation prompt, shown unless it is started with yes"`
 	Answer   string       `json:"answer,omitempty" doc:"the answer that confirms it"`
-	Approval string       `json:"approval,omitempty" doc:"set if it would wait for a second person's yes: who can give it"`
-	Texts    []TextChange `json:"texts,omitempty" doc:"texts of the settings that it changes first, without their secrets"`
-	Problems []Problem    `json:"problems,omitempty" doc:"reasons why it would be refused"`
+	Approval string       `json:"approval,omitempty" doc:"set if it requires approval: who can approve"`
+	Texts    []TextChange `json:"texts,omitempty" doc:"saved configuration that it changes first, without secrets"`
+	Problems []Problem    `json:"problems,omitempty" doc:"why it would be rejected"`
 
 	Unreachable []string `json:"unreachable,omitempty" doc:"nodes that a rollout would skip because they are unreachable"`
 }

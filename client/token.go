@@ -15,8 +15,8 @@ const (
 
 // Me describes the sender of a request.
 type Me struct {
-	Person string        `json:"person" doc:"the person, or the owner of the token"`
-	Roles  []RoleBinding `json:"roles" nullable:"false" doc:"rights of this request"`
+	Person string        `json:"person" doc:"the user or token owner"`
+	Roles  []RoleBinding `json:"roles" nullable:"false" doc:"roles of this request"`
 	Token  *Token        `json:"token,omitempty" doc:"absent: the request has no token"`
 
 	SSOExpiresAt time.Time `json:"ssoExpiresAt,omitzero" doc:"set if the SSO provider issued no refresh token: access stops then, until the user logs in again"`
@@ -25,21 +25,21 @@ type Me struct {
 // Token describes an API token. Its value is returned only once, by CreateToken or RenewToken.
 type Token struct {
 	ID        string          `json:"id"`
-	Name      string          `json:"name" doc:"name that events show for its user"`
+	Name      string          `json:"name" doc:"name shown as the actor in events"`
 	Actor     string          `json:"actor" doc:"who created it"`
 	CreatedAt time.Time       `json:"createdAt" doc:"when it was created or last renewed"`
 	UsedAt    time.Time       `json:"usedAt,omitzero" doc:"last use, to the minute"`
-	ExpiresAt time.Time       `json:"expiresAt,omitzero" doc:"when it stops working; absent: never"`
-	Owner     string          `json:"owner" doc:"the person whose rights limit it, and with whom it ends"`
-	Roles     []RoleBinding   `json:"roles" nullable:"false" doc:"its rights now: the lower of its own and its owner's"`
-	Login     bool            `json:"login,omitempty" doc:"it is its owner's login on the command line"`
-	Previous  *PreviousSecret `json:"previous,omitempty" doc:"the secret that a renewal replaced, while it still works"`
+	ExpiresAt time.Time       `json:"expiresAt,omitzero" doc:"when it expires; absent: never"`
+	Owner     string          `json:"owner" doc:"user whose permissions limit it; removing the user revokes it"`
+	Roles     []RoleBinding   `json:"roles" nullable:"false" doc:"effective roles: the lower of its own and its owner's"`
+	Login     bool            `json:"login,omitempty" doc:"it is its owner's CLI login"`
+	Previous  *PreviousSecret `json:"previous,omitempty" doc:"the secret that a renewal replaced, until it expires"`
 }
 
 // PreviousSecret describes the secret that a renewal replaced.
 type PreviousSecret struct {
 	UsedAt    time.Time `json:"usedAt,omitzero" doc:"last use, to the minute"`
-	ExpiresAt time.Time `json:"expiresAt" doc:"when it stops working"`
+	ExpiresAt time.Time `json:"expiresAt" doc:"when it expires"`
 }
 
 // EndsSoon reports whether a token for programs ends within 14 days after now.
@@ -50,14 +50,14 @@ func (t Token) EndsSoon(now time.Time) bool {
 // NewToken is the request for CreateToken.
 type NewToken struct {
 	Name      string        `json:"name" doc:"1 to 63 of a-z, 0-9 and '-'"`
-	ExpiresAt time.Time     `json:"expiresAt,omitzero" doc:"when it stops working; absent: never"`
-	Roles     []RoleBinding `json:"roles,omitzero" doc:"absent: the rights that its maker has now"`
+	ExpiresAt time.Time     `json:"expiresAt,omitzero" doc:"when it expires; absent: never"`
+	Roles     []RoleBinding `json:"roles,omitzero" doc:"absent: the creator's current roles"`
 }
 
 // TokenRenewal is the request for RenewToken.
 type TokenRenewal struct {
-	OverlapSeconds int       `json:"overlapSeconds" doc:"how long the previous secret still works, up to 30 days; 0 ends it at once"`
-	ExpiresAt      time.Time `json:"expiresAt,omitzero" doc:"when the new secret stops working; absent: it lasts as long as the previous one did"`
+	OverlapSeconds int       `json:"overlapSeconds" doc:"how long the previous secret stays valid, up to 30 days; 0 revokes it immediately"`
+	ExpiresAt      time.Time `json:"expiresAt,omitzero" doc:"when the new secret expires; absent: same lifetime as the previous one"`
 }
 
 // TokenChange is the request for UpdateToken.
@@ -73,7 +73,7 @@ type CreatedToken struct {
 	ExpiresAt         time.Time     `json:"expiresAt,omitzero"`
 	Token             string        `json:"token" doc:"tm_…; send it as Authorization: Bearer"`
 	Roles             []RoleBinding `json:"roles" nullable:"false"`
-	PreviousExpiresAt time.Time     `json:"previousExpiresAt,omitzero" doc:"after a renewal, when the previous secret stops working; absent: it has"`
+	PreviousExpiresAt time.Time     `json:"previousExpiresAt,omitzero" doc:"after a renewal, when the previous secret expires; absent: already expired"`
 
 	SSOExpiresAt time.Time `json:"ssoExpiresAt,omitzero" doc:"set if the SSO provider issued no refresh token: access stops then, until the user logs in again"`
 }

@@ -10,11 +10,11 @@ import (
 // Trouble is a current or past problem of a cluster or one of its nodes.
 type Trouble struct {
 	Check   string     `json:"check" doc:"what was checked: etcd, kubernetes, endpoint, talos, service kubelet, disk /var, certificate etcd, …"`
-	Node    string     `json:"node,omitempty" doc:"absent: it is about the cluster"`
+	Node    string     `json:"node,omitempty" doc:"absent: a cluster-wide problem"`
 	Server  *Ref       `json:"server,omitempty" doc:"server of the node; absent: the node has no known server, or the problem is about the cluster"`
-	Problem string     `json:"problem" doc:"the problem as a sentence"`
+	Problem string     `json:"problem" doc:"description of the problem"`
 	Hint    string     `json:"hint,omitempty" doc:"how to fix it"`
-	Urgent  bool       `json:"urgent,omitempty" doc:"it keeps the cluster or the node from working properly"`
+	Urgent  bool       `json:"urgent,omitempty" doc:"it impairs the cluster or the node"`
 	Since   time.Time  `json:"since"`
 	Until   *time.Time `json:"until,omitempty" doc:"absent: still open"`
 }

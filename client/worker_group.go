@@ -11,21 +11,21 @@ type WorkerGroup struct {
 	Cluster      string   `json:"cluster"`
 	Name         string   `json:"name"`
 	Account      string   `json:"account"`
-	Type         string   `json:"type" doc:"of new servers"`
-	Locations    []string `json:"locations" nullable:"false" doc:"of new servers"`
-	Count        int      `json:"count" doc:"the number that is kept"`
-	Ready        int      `json:"ready" doc:"members whose node is Ready, and that stay"`
+	Type         string   `json:"type" doc:"server type for new servers"`
+	Locations    []string `json:"locations" nullable:"false" doc:"locations for new servers"`
+	Count        int      `json:"count" doc:"desired number of nodes"`
+	Ready        int      `json:"ready" doc:"members that are Ready and not being removed"`
 	AwaitingCNI  int      `json:"awaitingCNI,omitempty" doc:"members that are not Ready only because no CNI is installed"`
-	ReplaceAfter string   `json:"replaceAfter" doc:"how long a node may be dead before it is replaced, or never"`
-	Agreed       string   `json:"agreed,omitempty" doc:"the most that a new server may cost a month, in words"`
+	ReplaceAfter string   `json:"replaceAfter" doc:"how long a node may be down before auto-repair replaces it, or never"`
+	Agreed       string   `json:"agreed,omitempty" doc:"maximum monthly price of a new server, as text"`
 
 	Summary     string        `json:"summary" doc:"like: 3 of 5, limit reached"`
-	NextTry     time.Time     `json:"nextTry,omitzero" doc:"when it tries again to order what is missing"`
-	NeedsPerson bool          `json:"needsPerson,omitempty" doc:"it does not go on by itself"`
+	NextTry     time.Time     `json:"nextTry,omitzero" doc:"next attempt to order the missing servers"`
+	NeedsPerson bool          `json:"needsPerson,omitempty" doc:"it needs manual intervention"`
 	Paused      bool          `json:"paused,omitempty" doc:"it orders, repairs and deletes nothing until a change sets count"`
 	Hint        string        `json:"hint,omitempty"`
-	Busy        bool          `json:"busy,omitempty" doc:"members are joining or leaving, and nothing holds that up"`
-	Operation   string        `json:"operation,omitempty" doc:"id of an operation that now orders, replaces or removes a member"`
+	Busy        bool          `json:"busy,omitempty" doc:"members are joining or leaving, and are not blocked"`
+	Operation   string        `json:"operation,omitempty" doc:"id of an operation that is ordering, replacing or removing a member"`
 	Members     []GroupMember `json:"members" nullable:"false"`
 }
 
@@ -46,24 +46,24 @@ type GroupMember struct {
 	State    string `json:"state" enum:"ordered,joining,failed,ready,not ready,leaving"`
 	Type     string `json:"type,omitempty"`
 	Location string `json:"location,omitempty"`
-	Foreign  bool   `json:"foreign,omitempty" doc:"the manager has not created it, so it is let go of and never deleted"`
+	Foreign  bool   `json:"foreign,omitempty" doc:"not created by the manager, so it is released and never deleted"`
 }
 
 // GroupConsent is a yes to what a change of groups costs and deletes.
 type GroupConsent struct {
-	Monthly string   `json:"monthly,omitempty" doc:"the net sum a month that the preview named, like 107.97; refused if today's is higher"`
-	Remove  []string `json:"remove,omitempty" doc:"the members that go. No other is ever deleted for this change"`
+	Monthly string   `json:"monthly,omitempty" doc:"net monthly cost from the preview, like 107.97; rejected if the current cost is higher"`
+	Remove  []string `json:"remove,omitempty" doc:"members to remove. This change never deletes any others"`
 }
 
 // WorkerGroupChange creates, changes or ends a group. What it leaves out stays as it is.
 type WorkerGroupChange struct {
-	Account      string   `json:"account,omitempty" doc:"the Cloud project of a new group; absent: that of the cluster's servers, or the only one"`
+	Account      string   `json:"account,omitempty" doc:"Cloud project of a new node pool; absent: that of the cluster's servers, or the only one"`
 	Type         string   `json:"type,omitempty" doc:"type of new servers, like cpx32"`
-	Locations    []string `json:"locations,omitempty" doc:"locations of new servers, which are spread over them"`
-	Count        *int     `json:"count,omitempty" doc:"the number to keep; absent: it changes by the members that are added and removed"`
-	ReplaceAfter string   `json:"replaceAfter,omitempty" doc:"how long a node may be dead before it is replaced, like 30m, or never; a new group has 30m"`
-	Add          []string `json:"add,omitempty" doc:"Cloud workers of the cluster that become members"`
-	End          bool     `json:"end,omitempty" doc:"end the group; its servers stay as ordinary workers"`
+	Locations    []string `json:"locations,omitempty" doc:"locations to spread new servers across"`
+	Count        *int     `json:"count,omitempty" doc:"desired number of nodes; absent: adjusted for added and removed members"`
+	ReplaceAfter string   `json:"replaceAfter,omitempty" doc:"how long a node may be down before auto-repair replaces it, like 30m, or never; 30m for a new pool"`
+	Add          []string `json:"add,omitempty" doc:"existing Cloud workers of the cluster to add to the pool"`
+	End          bool     `json:"end,omitempty" doc:"delete the node pool, but keep its servers as ordinary workers"`
 	Delete       bool     `json:"delete,omitempty" doc:"scale the pool to 0, and delete it once its servers are gone"`
 	Pause        bool     `json:"pause,omitempty" doc:"stop ordering, repairing and deleting until a change sets count"`
 	GroupConsent
@@ -73,10 +73,10 @@ type WorkerGroupChange struct {
 type WorkerGroupPlan struct {
 	Cluster string   `json:"cluster"`
 	Name    string   `json:"name"`
-	Order   int      `json:"order,omitempty" doc:"the number of servers that are ordered"`
-	Does    []string `json:"does" nullable:"false" doc:"what it orders, costs and deletes, in sentences"`
+	Order   int      `json:"order,omitempty" doc:"number of servers to order"`
+	Does    []string `json:"does" nullable:"false" doc:"what it orders, costs and deletes, as text"`
 	// Change is the request that says yes to this plan.
-	Change WorkerGroupChange `json:"change" doc:"the request that says yes to this plan: it has the sum, and the names of the members that go"`
+	Change WorkerGroupChange `json:"change" doc:"the request that confirms this plan, with the monthly cost and the members to remove"`
 }
 
 // WorkerGroups lists the groups of a cluster. It queries no node and no provider.

@@ -38,7 +38,7 @@ Priority: optional
 Installed-Size: $(du -sk "$root" | cut -f 1)
 Recommends: ca-certificates
 Homepage: https://github.com/talos-manager/talos-manager
-Description: runs Talos Linux clusters on rented servers
+Description: provisions and manages Talos Linux clusters on Hetzner
  It installs, upgrades, repairs and backs up Kubernetes clusters of Talos Linux
  on Hetzner's dedicated and cloud servers: web page, REST API and command line.
 END

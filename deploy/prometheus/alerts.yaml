@@ -8,8 +8,8 @@ groups:
         for: 10m
         labels: {severity: critical}
         annotations:
-          summary: Prometheus gets no figures from Talos Manager
-          description: Nothing watches the clusters. Look at the log of the manager, and at its /readyz.
+          summary: Prometheus receives no metrics from Talos Manager
+          description: Clusters are not being monitored. Check the manager's log and its /readyz endpoint.
       - alert: TalosManagerPanic
         # The second term catches a panic before the first scrape.
         expr: increase(talos_manager_panics_total[1h]) > 0 or (talos_manager_panics_total > 0 unless talos_manager_panics_total offset 1h)
@@ -43,53 +43,53 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.cluster }}: {{ $value }} things keep the cluster or a node from working"
-          description: "`talos-manager cluster health {{ $labels.cluster }}` says what, since when, and what helps."
+          summary: "{{ $labels.cluster }}: {{ $value }} urgent problems affect the cluster or its nodes"
+          description: "`talos-manager cluster health {{ $labels.cluster }}` shows each problem, when it started and how to fix it."
       - alert: TalosNodeNotReady
         expr: max without (instance, pod) (talos_manager_node_ready) == 0
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster }}: node {{ $labels.node }} is not Ready for half an hour"
-          description: "`talos-manager server show {{ $labels.node }}` says why."
+          summary: "{{ $labels.cluster }}: node {{ $labels.node }} has been NotReady for 30 minutes"
+          description: "`talos-manager server show {{ $labels.node }}` shows the reason."
       - alert: TalosOperationAsks
         expr: sum by (kind) (max without (instance, pod) (talos_manager_operations_active{state="asking"})) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} operations ({{ $labels.kind }}) wait for an answer"
+          summary: "{{ $value }} operations ({{ $labels.kind }}) need input"
           description: "`talos-manager operation list --state asking` lists them."
       - alert: TalosOperationFailed
         expr: sum without (instance, pod) (increase(talos_manager_operations_ended_total{state="failed"}[15m])) > 0
         labels: {severity: warning}
         annotations:
           summary: "An operation failed: {{ $labels.kind }}"
-          description: "`talos-manager operation list --state failed` lists those that did."
+          description: "`talos-manager operation list --state failed` lists failed operations."
       - alert: TalosAccountDown
         expr: max without (instance, pod) (talos_manager_account_up) == 0
         for: 1h
         labels: {severity: warning}
         annotations:
           summary: "The servers of account {{ $labels.account }} cannot be listed"
-          description: "`talos-manager account check {{ $labels.account }}` says why."
+          description: "`talos-manager account check {{ $labels.account }}` shows the reason."
       - alert: TalosProviderCallsLow
-        # A hard reset of an older board also sends Wake-on-LAN, but continues if that budget is used up.
+        # A hard reset of an older board also sends Wake-on-LAN, but continues if that rate limit is exhausted.
         expr: min without (instance, pod) (talos_manager_provider_calls_left{group!="robot POST /wol"} / talos_manager_provider_calls_limit) < 0.1
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Account {{ $labels.account }} has few calls left: {{ $labels.group }}"
-          description: Operations wait until the provider allows more.
+          summary: "Account {{ $labels.account }} is close to its API rate limit: {{ $labels.group }}"
+          description: Operations wait until the rate limit resets.
       - alert: TalosCertificateAuthorityEnds
         expr: max without (instance, pod) (talos_manager_certificate_authority_expiry_timestamp_seconds) - time() < 90 * 86400
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster }}: the certificate authority of {{ $labels.authority }} ends in {{ $value | humanizeDuration }}"
-          description: "`talos-manager cluster rotate-ca {{ $labels.cluster }}` makes a new one."
+          summary: "{{ $labels.cluster }}: the {{ $labels.authority }} CA expires in {{ $value | humanizeDuration }}"
+          description: "`talos-manager cluster rotate-ca {{ $labels.cluster }}` rotates it."
       - alert: TalosBackupOld
         expr: time() - max without (instance, pod) (talos_manager_cluster_backup_due_timestamp_seconds) > 6 * 3600
-        for: 1h # the first backup takes a while after a new plan or manager downtime
+        for: 1h # the first backup takes a while after a new schedule or manager downtime
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster }}: a backup is due since {{ $value | humanizeDuration }}"
-          description: "`talos-manager cluster backup create {{ $labels.cluster }}` makes one, or says why it cannot."
+          summary: "{{ $labels.cluster }}: the backup is overdue by {{ $value | humanizeDuration }}"
+          description: "`talos-manager cluster backup create {{ $labels.cluster }}` creates one, or shows the error."

@@ -64,7 +64,7 @@ func (e *Edit) UpdateAccount(ctx context.Context, a fleet.Account) error {
 
 // BindAccountAddress records the API address at which an account's credentials are first used. An existing address is kept.
 func (s *Store) BindAccountAddress(ctx context.Context, id, address string) error {
-	return s.write(ctx, "note the address of account "+id, func(t *tx) error {
+	return s.write(ctx, "record the address of account "+id, func(t *tx) error {
 		_, err := t.ExecContext(ctx, `UPDATE accounts SET address = $2 WHERE id = $1 AND address = ''`, id, address)
 		return err
 	})
@@ -84,7 +84,7 @@ func (s *Store) RecordAccountResult(ctx context.Context, id string, at time.Time
 }
 
 func (s *Store) recordAccountCheck(ctx context.Context, id string, at time.Time, problem string, kind fleet.Kind) error {
-	return s.write(ctx, "note the check of account "+id, func(t *tx) error {
+	return s.write(ctx, "record the check of account "+id, func(t *tx) error {
 		n, err := rowsAffected(t.ExecContext(ctx, `
 			UPDATE accounts SET checked_at = $2, problem = $3, problem_kind = $4,
 				problem_since = CASE WHEN problem = '' OR problem_since = 0 THEN $2 ELSE problem_since END
@@ -128,7 +128,7 @@ func (e *Edit) RemoveAccount(ctx context.Context, id string) error {
 	}
 	if len(names) > 0 {
 		return fleet.Errorf(fleet.Conflict, "account %s still has servers in use: %s", id, joinFewNames(names)).
-			WithHint("reset these servers or take them out of their clusters first, and let their operations end")
+			WithHint("reset or detach these servers first, and wait for their operations to finish")
 	}
 	if _, err := e.t.ExecContext(ctx, `DELETE FROM vswitches WHERE account_id = $1`, id); err != nil {
 		if isForeignKeyViolation(err) {

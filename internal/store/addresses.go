@@ -9,7 +9,7 @@ import (
 
 // SetPublicAddresses writes the addresses that a provider reports for one server between two syncs.
 func (s *Store) SetPublicAddresses(ctx context.Context, v fleet.Server) error {
-	return s.write(ctx, "note the addresses of server "+v.Name, func(t *tx) error {
+	return s.write(ctx, "record the addresses of server "+v.Name, func(t *tx) error {
 		n, err := rowsAffected(t.ExecContext(ctx, `UPDATE servers SET ipv4 = $2, ipv6 = $3, ipv6_net = $4 WHERE id = $1`, v.ID, v.IPv4, v.IPv6, v.IPv6Net))
 		t.markChanged("servers", v.ID)
 		return requireRow(n, err, "server", v.ID)
@@ -19,7 +19,7 @@ func (s *Store) SetPublicAddresses(ctx context.Context, v fleet.Server) error {
 // OtherOwnersOfAddress returns the listed Cloud servers, other than v itself in any account, that have the IPv4 address of v.
 func (s *Store) OtherOwnersOfAddress(ctx context.Context, v fleet.Server) ([]fleet.Server, error) {
 	all, err := otherOwnersOfAddress(ctx, s.reader, v)
-	return all, s.wrapError("look for the owner of "+v.IPv4, err)
+	return all, s.wrapError("look up the owner of "+v.IPv4, err)
 }
 
 func otherOwnersOfAddress(ctx context.Context, q queryer, v fleet.Server) ([]fleet.Server, error) {

@@ -55,5 +55,5 @@ func callerColumns(ctx context.Context) columns {
 // AloneEvents lists the events with AloneVerb since a time, oldest first.
 func (s *Store) AloneEvents(ctx context.Context, since time.Time) ([]fleet.Event, error) {
 	all, err := selectAll(ctx, s.reader, eventColumns, `events WHERE verb = '`+AloneVerb+`' AND at >= $1 ORDER BY at`, toMicros(since)) // a literal, for the partial index
-	return all, s.wrapError("list who went on alone", err)
+	return all, s.wrapError("list break-glass overrides", err)
 }

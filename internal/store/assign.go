@@ -94,13 +94,13 @@ func checkAssignmentUnique(ctx context.Context, t *tx, v fleet.Server, a fleet.A
 	}
 	other := others[0]
 	if other.Hostname() == v.Hostname() {
-		return fleet.Errorf(fleet.Conflict, "server %s: the node name %q is that of server %s (%s) in the same cluster",
+		return fleet.Errorf(fleet.Conflict, "server %s: the node name %q is already used by server %s (%s) in the same cluster",
 			v.Name, v.Hostname(), other.Name, other.ID).WithHint("choose another hostname")
 	}
 	if other.Provider == fleet.HetznerCloud && !other.MissingAt.IsZero() { // a Cloud network reuses addresses
 		return fleet.Errorf(fleet.Conflict, "server %s: the private address %s is still assigned to the deleted server %s",
 			v.Name, a.PrivateIP, other.Name).WithHint("remove its node first: %s", fleet.Command("server destroy", other.Ref(), "--lost"))
 	}
-	return fleet.Errorf(fleet.Conflict, "server %s: the private address %s is that of server %s (%s) in the same cluster",
+	return fleet.Errorf(fleet.Conflict, "server %s: the private address %s is already used by server %s (%s) in the same cluster",
 		v.Name, a.PrivateIP, other.Name, other.ID).WithHint("choose another private address")
 }

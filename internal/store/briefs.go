@@ -62,7 +62,7 @@ func briefColumns(v *ServerBrief) columns {
 // ServerBriefs lists all servers, including missing ones, sorted by name.
 func (s *Store) ServerBriefs(ctx context.Context) ([]ServerBrief, error) {
 	all, err := selectAll(ctx, s.reader, briefColumns, `servers ORDER BY `+s.sortKeySQL("name")+`, id`)
-	return all, s.wrapError("list servers in brief", err)
+	return all, s.wrapError("list server summaries", err)
 }
 
 // Names returns the names of all accounts, clusters, configs, schematics and vSwitches, by ID. IDs are unique across kinds of records.

@@ -99,16 +99,16 @@ func (s *Store) Budget(ctx context.Context, account, group string) (b Budget, er
 	if errors.Is(err, sql.ErrNoRows) {
 		return Budget{}, nil
 	}
-	return b, s.wrapError("read the budget for "+group, err)
+	return b, s.wrapError("read the rate limit for "+group, err)
 }
 
 // TakeCall takes one call from an account's budget for a group of endpoints, which all replicas share. It returns the zero time
 // on success, or else when to retry. See Budget.Take for the limit's parameters.
 func (s *Store) TakeCall(ctx context.Context, account, group string, limit int, window time.Duration, refill bool, now time.Time) (retryAt time.Time, err error) {
 	if limit < 1 || window <= 0 {
-		return time.Time{}, fleet.Errorf(fleet.Internal, "the budget for %s allows %d calls in %s", group, limit, window)
+		return time.Time{}, fleet.Errorf(fleet.Internal, "the rate limit for %s allows %d calls in %s", group, limit, window)
 	}
-	err = s.write(ctx, "take a call from the budget for "+group, func(t *tx) error {
+	err = s.write(ctx, "count a call against the rate limit for "+group, func(t *tx) error {
 		var b Budget
 		// The update changes nothing but locks the row until the end of the transaction.
 		err := t.QueryRowContext(ctx, `
@@ -134,7 +134,7 @@ func (s *Store) TakeCall(ctx context.Context, account, group string, limit int, 
 
 // MarkCallsExhausted records that the provider rejects calls until the given time, regardless of our count.
 func (s *Store) MarkCallsExhausted(ctx context.Context, account, group string, until time.Time) error {
-	return s.write(ctx, "note that the budget for "+group+" is used up", func(t *tx) error {
+	return s.write(ctx, "record that the rate limit for "+group+" is exhausted", func(t *tx) error {
 		_, err := t.ExecContext(ctx, `
 			INSERT INTO budgets (account_id, endpoints, blocked_till) VALUES ($1, $2, $3)
 			ON CONFLICT (account_id, endpoints) DO UPDATE SET

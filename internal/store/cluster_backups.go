@@ -20,9 +20,9 @@ func (s *Store) scanBackupPlan(r row) (p fleet.BackupPlan, err error) {
 func (s *Store) BackupPlan(ctx context.Context, clusterID string) (fleet.BackupPlan, error) {
 	all, err := queryAll(ctx, s.reader, s.scanBackupPlan, `SELECT cluster_id, plan FROM backup_plans WHERE cluster_id = $1`, clusterID)
 	if len(all) == 0 {
-		return fleet.BackupPlan{ClusterID: clusterID}, s.wrapError("read the plan for backups", err)
+		return fleet.BackupPlan{ClusterID: clusterID}, s.wrapError("read the backup schedule", err)
 	}
-	return all[0], s.wrapError("read the plan for backups", err)
+	return all[0], s.wrapError("read the backup schedule", err)
 }
 
 func (s *Store) SetBackupPlan(ctx context.Context, p fleet.BackupPlan) error {
@@ -32,7 +32,7 @@ func (s *Store) SetBackupPlan(ctx context.Context, p fleet.BackupPlan) error {
 
 // UpdateBackupPlan replaces a cluster's backup plan with the result of change, atomically. change may run more than once.
 func (s *Store) UpdateBackupPlan(ctx context.Context, clusterID string, change func(old fleet.BackupPlan) (fleet.BackupPlan, error)) (p fleet.BackupPlan, err error) {
-	err = s.Edit(ctx, "write the plan for backups", nil, func(e *Edit) error {
+	err = s.Edit(ctx, "save the backup schedule", nil, func(e *Edit) error {
 		p, err = e.UpdateBackupPlan(ctx, clusterID, change)
 		return err
 	})
@@ -77,7 +77,7 @@ func (s *Store) Backups(ctx context.Context, clusterID string) ([]fleet.Backup, 
 
 // AddBackup records a backup. An existing record with the same ID is left unchanged.
 func (s *Store) AddBackup(ctx context.Context, b fleet.Backup) error {
-	err := s.write(ctx, "note a backup", func(t *tx) error {
+	err := s.write(ctx, "record a backup", func(t *tx) error {
 		_, err := t.ExecContext(ctx, `INSERT INTO backups (id, cluster_id, what, at) VALUES ($1, $2, $3, $4) ON CONFLICT (id) DO NOTHING`, b.ID, b.ClusterID, mustJSON(b), toMicros(b.At))
 		t.markChanged("backups", b.ClusterID)
 		return err
@@ -90,7 +90,7 @@ func (s *Store) AddBackup(ctx context.Context, b fleet.Backup) error {
 
 // RemoveBackup deletes the record of a backup whose file is gone.
 func (s *Store) RemoveBackup(ctx context.Context, b fleet.Backup) error {
-	return s.write(ctx, "forget a backup", func(t *tx) error {
+	return s.write(ctx, "remove a backup record", func(t *tx) error {
 		_, err := t.ExecContext(ctx, `DELETE FROM backups WHERE id = $1`, b.ID)
 		t.markChanged("backups", b.ClusterID)
 		return err
@@ -110,12 +110,12 @@ func scanDrill(r row) (d fleet.Drill, err error) {
 // Drills lists a cluster's drills, newest first.
 func (s *Store) Drills(ctx context.Context, clusterID string) ([]fleet.Drill, error) {
 	all, err := queryAll(ctx, s.reader, scanDrill, `SELECT id, cluster_id, what, at FROM drills WHERE cluster_id = $1 ORDER BY at DESC, id DESC LIMIT $2`, clusterID, maxDrills)
-	return all, s.wrapError("list drills", err)
+	return all, s.wrapError("list restore tests", err)
 }
 
 // AddDrill records the result of a drill, and deletes drills beyond maxDrills.
 func (s *Store) AddDrill(ctx context.Context, d fleet.Drill) error {
-	err := s.write(ctx, "note a drill", func(t *tx) error {
+	err := s.write(ctx, "record a restore test", func(t *tx) error {
 		if _, err := t.ExecContext(ctx, `INSERT INTO drills (id, cluster_id, what, at) VALUES ($1, $2, $3, $4)`, d.ID, d.ClusterID, mustJSON(d), toMicros(d.At)); err != nil {
 			return err
 		}

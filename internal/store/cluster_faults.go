@@ -48,7 +48,7 @@ func (s *Store) Faults(ctx context.Context, clusterID string, since time.Time) (
 	}
 	all, err := selectAll(ctx, s.reader, faultColumns, `troubles`+f.where()+`
 		ORDER BY until <> 0, CASE WHEN until <> 0 THEN 2 WHEN look = '`+fleet.FaultReturned+`' THEN 0 WHEN urgent THEN 1 ELSE 2 END, since DESC, id`, f.args...)
-	return all, s.wrapError("list troubles of cluster "+clusterID, err)
+	return all, s.wrapError("list problems of cluster "+clusterID, err)
 }
 
 // OpenFaults lists the faults of a cluster, or of all clusters for "", that have not ended. It includes every stage, oldest first.
@@ -59,7 +59,7 @@ func (s *Store) OpenFaults(ctx context.Context, clusterID string) ([]fleet.Fault
 		f.and("cluster_id = $?", clusterID)
 	}
 	all, err := selectAll(ctx, s.reader, faultColumns, `troubles`+f.where()+` ORDER BY since, node, look`, f.args...)
-	return all, s.wrapError("list troubles of cluster "+clusterID, err)
+	return all, s.wrapError("list problems of cluster "+clusterID, err)
 }
 
 // UpdateFaults inserts new faults, updates changed ones and ends others. An expected fault is deleted when it ends.
@@ -67,7 +67,7 @@ func (s *Store) UpdateFaults(ctx context.Context, clusterID string, begun, chang
 	if len(begun)+len(changed)+len(endedIDs) == 0 {
 		return nil
 	}
-	return s.write(ctx, "note troubles", func(t *tx) error {
+	return s.write(ctx, "record problems", func(t *tx) error {
 		for _, v := range begun {
 			v.ID, v.ClusterID, v.Until = fleet.NewID(), clusterID, time.Time{}
 			insert, args := faultColumns(&v).insertInto("troubles")

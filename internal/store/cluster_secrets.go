@@ -15,14 +15,14 @@ func (e *Edit) ReplaceSecrets(ctx context.Context, clusterID string, secrets []b
 		clusterID, e.s.seal(secrets, "clusters", "secrets", clusterID)))
 	e.t.markChanged("clusters", clusterID)
 	if err == nil && n == 0 {
-		return fleet.Errorf(fleet.Conflict, "cluster %s just started, or is gone", clusterID).WithHint("look at it again")
+		return fleet.Errorf(fleet.Conflict, "cluster %s was just bootstrapped or deleted", clusterID).WithHint("check its current state")
 	}
 	return err
 }
 
 // SetClusterCAs writes the secrets and CAs of c. The error is fleet.Conflict if they have changed since old was read.
 func (s *Store) SetClusterCAs(ctx context.Context, old, c fleet.Cluster) error {
-	return s.write(ctx, "write the authorities of cluster "+c.Name, func(t *tx) error {
+	return s.write(ctx, "save the CAs of cluster "+c.Name, func(t *tx) error {
 		var accepts []byte
 		if len(c.AcceptedSecrets) > 0 {
 			accepts = s.seal(c.AcceptedSecrets, "clusters", "accepts", c.ID)
@@ -32,7 +32,7 @@ func (s *Store) SetClusterCAs(ctx context.Context, old, c fleet.Cluster) error {
 			c.ID, s.seal(c.Secrets, "clusters", "secrets", c.ID), accepts, c.FormerCAs, old.FormerCAs, len(old.AcceptedSecrets) > 0))
 		t.markChanged("clusters", c.ID)
 		if err == nil && n == 0 {
-			return fleet.Errorf(fleet.Conflict, "the certificate authorities of cluster %s were just changed by somebody else", c.Name).WithHint("look at it again")
+			return fleet.Errorf(fleet.Conflict, "the CAs of cluster %s were modified concurrently", c.Name).WithHint("check its current state")
 		}
 		return err
 	})

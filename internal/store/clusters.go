@@ -141,7 +141,7 @@ func (e *Edit) removeCluster(ctx context.Context, id, destroyedBy string) error 
 		return err
 	}
 	if len(names) > 0 {
-		return fleet.Errorf(fleet.Conflict, "cluster %s still has servers: %s", name, joinFewNames(names)).WithHint("take them out of it first")
+		return fleet.Errorf(fleet.Conflict, "cluster %s still has servers: %s", name, joinFewNames(names)).WithHint("detach them first")
 	}
 	busy, err := queryAll(ctx, e.t, scanText, `
 			SELECT kind || ' (' || id || ')' FROM operations
@@ -171,7 +171,7 @@ func (e *Edit) removeCluster(ctx context.Context, id, destroyedBy string) error 
 	e.t.watch(ctx, "clusters", id)
 	n, err := rowsAffected(e.t.ExecContext(ctx, `DELETE FROM clusters WHERE id = $1`, id))
 	if isForeignKeyViolation(err) {
-		return fleet.Errorf(fleet.Conflict, "cluster %s just got a server or a rule", name).WithHint("try again")
+		return fleet.Errorf(fleet.Conflict, "a server or rule was just added to cluster %s", name).WithHint("try again")
 	}
 	e.t.markChanged("clusters", id)
 	return requireRow(n, err, "cluster", id)
@@ -208,7 +208,7 @@ func bootstrapServerID(ctx context.Context, t *tx, clusterID string) (string, er
 
 // MarkBootstrapped records that the bootstrap succeeded. Later calls keep the first time.
 func (s *Store) MarkBootstrapped(ctx context.Context, clusterID string, at time.Time) error {
-	return s.write(ctx, "note the bootstrap of cluster "+clusterID, func(t *tx) error {
+	return s.write(ctx, "record the bootstrap of cluster "+clusterID, func(t *tx) error {
 		n, err := rowsAffected(t.ExecContext(ctx, `
 			UPDATE clusters SET bootstrapped_at = CASE WHEN bootstrapped_at = 0 THEN $2 ELSE bootstrapped_at END WHERE id = $1`,
 			clusterID, toMicros(at)))
@@ -218,7 +218,7 @@ func (s *Store) MarkBootstrapped(ctx context.Context, clusterID string, at time.
 }
 
 func (s *Store) SetClusterHealth(ctx context.Context, clusterID string, h fleet.ClusterHealth) error {
-	return s.write(ctx, "note the health of cluster "+clusterID, func(t *tx) error {
+	return s.write(ctx, "record the health of cluster "+clusterID, func(t *tx) error {
 		n, err := rowsAffected(t.ExecContext(ctx, `UPDATE clusters SET health = $2 WHERE id = $1`, clusterID, mustJSON(h)))
 		t.markChangedForReaders("clusters", clusterID)
 		return requireRow(n, err, "cluster", clusterID)
@@ -228,11 +228,11 @@ func (s *Store) SetClusterHealth(ctx context.Context, clusterID string, h fleet.
 // SetBalancerStatus stores the status of a cluster's load balancer and raises its revision. The error is fleet.Conflict if it
 // has changed since it was read.
 func (s *Store) SetBalancerStatus(ctx context.Context, clusterID string, status *fleet.BalancerStatus) error {
-	err := s.write(ctx, "note the load balancer of cluster "+clusterID, func(t *tx) error {
+	err := s.write(ctx, "record the load balancer of cluster "+clusterID, func(t *tx) error {
 		n, err := rowsAffected(t.ExecContext(ctx, `UPDATE clusters SET balancer = $2, balancer_revision = balancer_revision + 1
 			WHERE id = $1 AND balancer_revision = $3`, clusterID, mustJSON(status), status.Revision))
 		if err == nil && n == 0 {
-			return fleet.Errorf(fleet.Conflict, "somebody else is looking after the load balancer of cluster %s", clusterID)
+			return fleet.Errorf(fleet.Conflict, "the load balancer of cluster %s is being updated concurrently", clusterID)
 		}
 		t.markChangedForReaders("clusters", clusterID)
 		return err

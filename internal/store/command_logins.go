@@ -40,10 +40,10 @@ func (s *Store) AddCommandLogin(ctx context.Context, l CommandLogin, now time.Ti
 // TakeCommandLogin deletes a login and returns it. Of concurrent calls, only one succeeds. The error is fleet.NotFound if the
 // login is unknown or has expired.
 func (s *Store) TakeCommandLogin(ctx context.Context, hash string, now time.Time) (CommandLogin, error) {
-	gone := fleet.Errorf(fleet.NotFound, "the login is gone")
+	gone := fleet.Errorf(fleet.NotFound, "the login no longer exists")
 	found, err := selectAll(ctx, s.reader, commandLoginColumns, `command_logins WHERE hash = $1 AND expires_at > $2`, hash, toMicros(now))
 	if err != nil {
-		return CommandLogin{}, s.wrapError("look for a login", err)
+		return CommandLogin{}, s.wrapError("look up a login", err)
 	}
 	if len(found) == 0 { // anybody can send a code, so a wrong one must not cost a write
 		return CommandLogin{}, gone

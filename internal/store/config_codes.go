@@ -53,7 +53,7 @@ func (s *Store) CreateConfigCode(ctx context.Context, code ConfigCode) (ConfigCo
 	s.fillIDAndTime(&code.ID, &code.CreatedAt)
 	code.UUID = strings.ToLower(code.UUID)
 	code.ServedAt, code.ServedTo, code.Attempts, code.Refusal = time.Time{}, "", 0, ""
-	err := s.write(ctx, "arm server "+code.ServerID, func(t *tx) error {
+	err := s.write(ctx, "create a one-time code for server "+code.ServerID, func(t *tx) error {
 		err := t.upsert(ctx, "arms", "server_id", nil, configCodeColumns(&code))
 		t.markChanged("arms", code.ID)
 		return err
@@ -65,15 +65,15 @@ func (s *Store) CreateConfigCode(ctx context.Context, code ConfigCode) (ConfigCo
 // does not include the code.
 func (s *Store) ConfigCodeByHash(ctx context.Context, codeHash string) (ConfigCode, error) {
 	all, err := selectAll(ctx, s.reader, configCodeColumns, `arms WHERE code_hash = $1 AND code_hash <> ''`, codeHash)
-	missing := fleet.Errorf(fleet.NotFound, "no install waits for this code")
-	return firstRow(all, s.wrapError("look for a one-time code", err), missing)
+	missing := fleet.Errorf(fleet.NotFound, "no install is waiting for this code")
+	return firstRow(all, s.wrapError("look up a one-time code", err), missing)
 }
 
 // ConfigCodeOfServer returns a server's code record, even if it has expired. The error is fleet.NotFound if there is none.
 func (s *Store) ConfigCodeOfServer(ctx context.Context, serverID string) (ConfigCode, error) {
 	all, err := selectAll(ctx, s.reader, configCodeColumns, `arms WHERE server_id = $1`, serverID)
 	missing := fleet.Errorf(fleet.NotFound, "server %s has no one-time code", serverID)
-	return firstRow(all, s.wrapError("look for the one-time code of server "+serverID, err), missing)
+	return firstRow(all, s.wrapError("look up the one-time code of server "+serverID, err), missing)
 }
 
 // RecordRefusedFetch counts a refused fetch against a config code and stores the reason.
@@ -87,7 +87,7 @@ func (s *Store) RecordRefusedFetch(ctx context.Context, id, reason string) error
 
 // ExtendConfigCode postpones the expiry of a code. It does nothing if the code was deleted, served or replaced.
 func (s *Store) ExtendConfigCode(ctx context.Context, code ConfigCode, until time.Time) error {
-	return s.write(ctx, "extend the time of server "+code.ServerID, func(t *tx) error {
+	return s.write(ctx, "extend the install window of server "+code.ServerID, func(t *tx) error {
 		n, err := rowsAffected(t.ExecContext(ctx, `
 			UPDATE arms SET expires_at = $2 WHERE id = $1 AND served_at = 0 AND expires_at < $2`, code.ID, toMicros(until)))
 		if n > 0 {
@@ -99,7 +99,7 @@ func (s *Store) ExtendConfigCode(ctx context.Context, code ConfigCode, until tim
 
 // RevokeConfigCode deletes a server's code, if it has one.
 func (s *Store) RevokeConfigCode(ctx context.Context, serverID string) error {
-	return s.write(ctx, "disarm server "+serverID, func(t *tx) error {
+	return s.write(ctx, "revoke the one-time code of server "+serverID, func(t *tx) error {
 		n, err := rowsAffected(t.ExecContext(ctx, `DELETE FROM arms WHERE server_id = $1`, serverID))
 		if n > 0 {
 			t.markChanged("arms", serverID)
@@ -116,5 +116,5 @@ func (s *Store) ActiveConfigCodes(ctx context.Context, uuid string, now time.Tim
 		f.and("uuid = $?", strings.ToLower(uuid))
 	}
 	all, err := selectAll(ctx, s.reader, configCodeColumns, `arms`+f.where()+` ORDER BY armed_at, id`, f.args...)
-	return all, s.wrapError("list armed servers", err)
+	return all, s.wrapError("list servers with one-time codes", err)
 }

@@ -42,7 +42,7 @@ func (s *Store) PendingFetches(ctx context.Context, now time.Time) ([]PendingFet
 func (s *Store) CurrentConfigStamp(ctx context.Context, code ConfigCode) (stamp ConfigStamp, err error) {
 	err = s.reader.QueryRowContext(ctx, `SELECT COALESCE((SELECT revision FROM servers WHERE id = $1), -1), `+recordsCounterSQL, code.ServerID).
 		Scan(&stamp.server, &stamp.records)
-	return stamp, s.wrapError("read what changed", err)
+	return stamp, s.wrapError("check for changes", err)
 }
 
 // ServedConfig describes a machine config that is about to be sent to its machine.
@@ -67,14 +67,14 @@ func (s *Store) MarkConfigServed(ctx context.Context, config ServedConfig) error
 // MarkConfigServedAgain counts a repeated fetch from the same address, whose earlier response may have been lost. The error is
 // fleet.Conflict if the code has expired meanwhile.
 func (s *Store) MarkConfigServedAgain(ctx context.Context, config ServedConfig) error {
-	return s.write(ctx, "hand over a machine config again", func(t *tx) error {
+	return s.write(ctx, "deliver a machine config again", func(t *tx) error {
 		n, err := rowsAffected(t.ExecContext(ctx, `
 			UPDATE arms SET attempts = attempts + 1 WHERE id = $1 AND served_at > 0 AND served_to = $2 AND expires_at > $3`, config.CodeID, config.Source, toMicros(config.At)))
 		if err != nil {
 			return err
 		}
 		if n == 0 {
-			return fleet.Errorf(fleet.Conflict, "the time for this config ended this moment")
+			return fleet.Errorf(fleet.Conflict, "the install window for this config just expired")
 		}
 		t.markChanged("arms", config.CodeID)
 		return s.addEvent(ctx, t, &fleet.Event{At: config.At, Actor: "machine", Verb: "config.served", Subject: "server", TargetID: config.ServerID, Text: config.Text})
@@ -84,11 +84,11 @@ func (s *Store) MarkConfigServedAgain(ctx context.Context, config ServedConfig) 
 // markServedBatch is MarkConfigServed for a batch, with one error per item.
 func (s *Store) markServedBatch(ctx context.Context, all []ServedConfig) []error {
 	errs := make([]error, len(all))
-	err := s.write(ctx, "hand over machine configs", func(t *tx) error {
+	err := s.write(ctx, "deliver machine configs", func(t *tx) error {
 		served, err := consumeCodes(ctx, t, all)
 		for i, config := range all {
 			if errs[i] = nil; !served[config.CodeID] {
-				errs[i] = fleet.Errorf(fleet.Conflict, "the config was handed over, its time is over, or something changed this moment")
+				errs[i] = fleet.Errorf(fleet.Conflict, "the config was already delivered, has expired, or just changed")
 			}
 			delete(served, config.CodeID) // of two requests for one code, the first wins
 		}
@@ -175,7 +175,7 @@ type batch struct {
 }
 
 // errNotDone is the result of every call in a batch if the batch function panics.
-var errNotDone = errors.New("the config was not handed over")
+var errNotDone = errors.New("the config was not delivered")
 
 const (
 	batchSize    = 512 // keeps transactions short for other writers

@@ -69,7 +69,7 @@ func (e *Edit) UpdateConfig(ctx context.Context, c fleet.Config, save LayerEdit)
 		return c, notFoundError("config", c.ID)
 	}
 	if c.Revision != "" && c.Revision != old[0].Revision && !(save.Verb == VerbDraft && c.Revision == old[0].Draft) {
-		return c, fleet.Errorf(fleet.Conflict, "config %s was changed by somebody else meanwhile", c.Name).WithHint("check what changed, and save again")
+		return c, fleet.Errorf(fleet.Conflict, "config %s was modified concurrently", c.Name).WithHint("check what changed, and save again")
 	}
 	save.Scope, save.OwnerID, save.Contents, save.Base = fleet.ScopeConfig, c.ID, c.Contents, ""
 	l, err := e.SaveLayer(ctx, save)
@@ -113,12 +113,12 @@ func (t *tx) removeUnlessUsed(ctx context.Context, kind, table, id, deleteQuery,
 		return err
 	}
 	if len(names) > 0 {
-		return fleet.Errorf(fleet.Conflict, "%s %s is used by %s", kind, id, joinFewNames(names)).WithHint("give them another one first")
+		return fleet.Errorf(fleet.Conflict, "%s %s is used by %s", kind, id, joinFewNames(names)).WithHint("assign them a different one first")
 	}
 	t.watch(ctx, table, id)
 	n, err := rowsAffected(t.ExecContext(ctx, deleteQuery, id))
 	if isForeignKeyViolation(err) {
-		return fleet.Errorf(fleet.Conflict, "%s %s was just given to a server or cluster", kind, id).WithHint("give them another one first")
+		return fleet.Errorf(fleet.Conflict, "%s %s was just assigned to a server or cluster", kind, id).WithHint("assign them a different one first")
 	}
 	t.markChanged(table, id)
 	return requireRow(n, err, kind, id)

@@ -36,8 +36,8 @@ func (s *Store) CopyTo(ctx context.Context, to *Store) (rows int64, err error) {
 		}
 		merged := table == AuditTable && len(ownEntries) > 0 && targetRows >= sourceRows // so the entries may have other numbers
 		if !merged && (sourceRows != targetRows || sum.Cmp(targetSum) != 0) {
-			return rows, fleet.Errorf(fleet.Internal, "table %s is not the same in both databases: %d and %d rows", table, sourceRows, targetRows).
-				WithHint("go on with the old database, and report this; the new one has to be emptied before another try")
+			return rows, fleet.Errorf(fleet.Internal, "table %s differs between the databases: %d and %d rows", table, sourceRows, targetRows).
+				WithHint("keep using the old database and report this bug; empty the new one before you retry")
 		}
 		rows += sourceRows
 	}

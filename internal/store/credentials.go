@@ -35,7 +35,7 @@ func (s *Store) credentialColumns(c *Credentials) columns {
 
 // InvitePerson is like CreatePerson, and also inserts the person's credentials.
 func (s *Store) InvitePerson(ctx context.Context, p Person, c Credentials) (Person, error) {
-	err := s.write(ctx, "add person "+p.Name, func(t *tx) error {
+	err := s.write(ctx, "add user "+p.Name, func(t *tx) error {
 		if err := s.insertPerson(ctx, t, &p); err != nil {
 			return err
 		}
@@ -89,7 +89,7 @@ func (s *Store) changeCredentials(ctx context.Context, t *tx, p Person, change f
 		return err
 	}
 	if n == 0 {
-		return fleet.Errorf(fleet.Refused, "%s has no password here", p.Name).WithHint("the provider of single sign-on manages this login")
+		return fleet.Errorf(fleet.Refused, "%s has no local password", p.Name).WithHint("the SSO provider manages this login")
 	}
 	c, err := s.findCredentials(ctx, t, `person_id = $1`, p.ID)
 	if err != nil {

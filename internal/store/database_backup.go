@@ -18,7 +18,7 @@ import (
 // BackUpDatabase writes a consistent snapshot of all records to a new file. Writers may continue meanwhile.
 func (s *Store) BackUpDatabase(ctx context.Context, file string) error {
 	if _, err := os.Lstat(file); err == nil {
-		return fleet.Errorf(fleet.Conflict, "%s is there already", file).WithHint("choose another name")
+		return fleet.Errorf(fleet.Conflict, "%s already exists", file).WithHint("choose another name")
 	}
 	scratchDir, err := NewScratchDir(filepath.Dir(file))
 	if err != nil {
@@ -62,7 +62,7 @@ func vacuumInto(ctx context.Context, db *sql.DB, tempFile, file string) error {
 		return err
 	}
 	if _, err := db.ExecContext(ctx, `VACUUM INTO $1`, tempFile); err != nil {
-		return fleet.Errorf(fleet.Unavailable, "write the backup %s: %w", file, err).WithHint("check the free space and the permissions there")
+		return fleet.Errorf(fleet.Unavailable, "write the backup %s: %w", file, err).WithHint("check free disk space and permissions")
 	}
 	f, err := os.OpenFile(tempFile, os.O_RDWR, 0)
 	if err != nil {
@@ -95,7 +95,7 @@ func (s *Store) Restore(ctx context.Context, from *Store) error {
 // same transaction. The audit log keeps its entries.
 func (s *Store) replaceAllRecords(ctx context.Context, from queryer, before, after func(context.Context, *tx) error) error {
 	ctx = withoutStatementTimeout(ctx)
-	return s.write(ctx, "take over the records", func(t *tx) error {
+	return s.write(ctx, "import the records", func(t *tx) error {
 		tables, err := listTables(ctx, t)
 		if err != nil {
 			return err
@@ -130,7 +130,7 @@ func (s *Store) requireEmpty(ctx context.Context) error {
 	if version, err := s.schemaVersion(ctx); err != nil || version == 0 {
 		return err
 	}
-	return s.write(ctx, "look into the database", func(t *tx) error { return s.requireEmptyTx(ctx, t) })
+	return s.write(ctx, "inspect the database", func(t *tx) error { return s.requireEmptyTx(ctx, t) })
 }
 
 // requireEmptyTx rejects a database that has accounts, clusters, configs or servers.
@@ -142,7 +142,7 @@ func (s *Store) requireEmptyTx(ctx context.Context, t *tx) error {
 		}
 		if n > 0 {
 			return fleet.Errorf(fleet.Refused, "database %s is in use: it has %d %s", s.name, n, table).
-				WithHint("restore into an empty one: another data folder or another database. Or move the old one away first")
+				WithHint("restore into an empty data directory or database, or move the existing one first")
 		}
 	}
 	return nil
@@ -288,7 +288,7 @@ func (s *Store) CheckIntegrity(ctx context.Context) (sum Summary, err error) {
 			result = err.Error()
 		}
 		if result != "ok" {
-			return sum, fleet.Errorf(fleet.Refused, "database %s is damaged: %s", s.name, result).WithHint("take an older backup")
+			return sum, fleet.Errorf(fleet.Refused, "database %s is corrupt: %s", s.name, result).WithHint("use an older backup")
 		}
 	}
 	return s.countRecords(ctx)
@@ -326,7 +326,7 @@ func (s *Store) countRecords(ctx context.Context) (sum Summary, err error) {
 		"operations WHERE state NOT IN ('succeeded', 'failed', 'cancelled')": &sum.Unfinished,
 	} {
 		if err := s.reader.QueryRowContext(ctx, `SELECT COUNT(*) FROM `+query).Scan(into); err != nil {
-			return sum, s.wrapError("look into the database", err)
+			return sum, s.wrapError("inspect the database", err)
 		}
 	}
 	return sum, nil

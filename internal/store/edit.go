@@ -21,7 +21,7 @@ type Version struct {
 }
 
 // ErrStale means that something has changed since the caller checked it, and must be checked again. It is a fleet.Conflict.
-var ErrStale = fleet.Errorf(fleet.Conflict, "something that this depends on was changed meanwhile").WithHint("try again")
+var ErrStale = fleet.Errorf(fleet.Conflict, "a record that this depends on was modified concurrently").WithHint("try again")
 
 // Edit runs fn in one transaction. base is the version that the caller checked the change against; the error is ErrStale if
 // anything has changed since. A nil base skips that check. fn may run more than once, and must use the store only through the
@@ -96,7 +96,7 @@ func (t *tx) bumpCounters(ctx context.Context) error {
 
 func (s *Store) Version(ctx context.Context) (Version, error) {
 	v, err := readVersion(ctx, s.reader)
-	return v, s.wrapError("read what changed", err)
+	return v, s.wrapError("check for changes", err)
 }
 
 func readVersion(ctx context.Context, q queryer) (v Version, err error) {

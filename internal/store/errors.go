@@ -43,18 +43,18 @@ func (s *Store) wrapError(action string, err error) error {
 
 // unavailableReason returns why the database is unusable at the moment, with a hint. It returns "" for other errors.
 func (s *Store) unavailableReason(err error) (reason, hint string) {
-	const tryAgain = "it continues by itself when the database answers again"
-	const freeSpace = "make room on its disk; nothing that was stored is lost"
+	const tryAgain = "the manager resumes automatically when the database is available"
+	const freeSpace = "free up disk space; no stored data is lost"
 	if e, ok := errors.AsType[*sqlite.Error](err); ok {
 		switch e.Code() & 0xff {
 		case sqlite3.SQLITE_FULL:
 			return "disk full", freeSpace
 		case sqlite3.SQLITE_BUSY, sqlite3.SQLITE_LOCKED:
-			return "is held by another program", "only one talos-manager may use a SQLite database; several need Postgres"
+			return "is locked by another process", "only one talos-manager can use a SQLite database; replicas need Postgres"
 		case sqlite3.SQLITE_IOERR, sqlite3.SQLITE_CANTOPEN, sqlite3.SQLITE_READONLY:
 			return "cannot be read or written", "check its disk and its permissions"
 		case sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB:
-			return "is damaged", "move it away, with all files that begin with its name, and restore the last backup: talos-manager backup restore FILE"
+			return "is corrupt", "move it aside with its -wal and -shm files, and restore the latest backup: talos-manager backup restore FILE"
 		}
 		return "", ""
 	}
@@ -64,21 +64,21 @@ func (s *Store) unavailableReason(err error) (reason, hint string) {
 		case e.Code == "53100":
 			return "disk full", freeSpace
 		case e.Code == "53300":
-			return "has no connection left", "raise max_connections, or lower pool_max_conns in DATABASE_URL"
+			return "has no free connections", "raise max_connections, or lower pool_max_conns in DATABASE_URL"
 		case e.Code == "40001", e.Code == "40P01":
-			return "is too busy", tryAgain
+			return "is overloaded", tryAgain
 		case e.Code == "25006":
 			return "is read-only", "point DATABASE_URL at the primary"
 		case strings.HasPrefix(e.Code, "57P"), strings.HasPrefix(e.Code, "08"), strings.HasPrefix(e.Code, "53"):
-			return "does not answer", tryAgain
+			return "is unreachable", tryAgain
 		case strings.HasPrefix(e.Code, "28"), e.Code == "3D000":
-			return "does not let us in", "check user, password and database name in DATABASE_URL"
+			return "denied access", "check user, password and database name in DATABASE_URL"
 		}
 		return "", ""
 	}
 
 	if isConnectionError(err) {
-		return "does not answer", tryAgain
+		return "is unreachable", tryAgain
 	}
 	return "", ""
 }
@@ -127,7 +127,7 @@ func isForeignKeyViolation(err error) bool {
 
 func notFoundError(kind, ref string) error {
 	return fleet.Errorf(fleet.NotFound, "no %s %q", kind, ref).
-		WithHint("`talos-manager %s list` shows all", strings.ReplaceAll(kind, " ", "-"))
+		WithHint("list them with `talos-manager %s list`", strings.ReplaceAll(kind, " ", "-"))
 }
 
 // nameQueries has, for each kind of record with a name, the query that lists all names.

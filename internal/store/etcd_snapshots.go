@@ -29,7 +29,7 @@ func (s *Store) SaveEtcdSnapshot(ctx context.Context, snapshot fleet.EtcdSnapsho
 	}
 
 	snapshot.Size = size
-	return snapshot, s.write(ctx, "keep a snapshot of etcd", func(t *tx) error {
+	return snapshot, s.write(ctx, "store an etcd snapshot", func(t *tx) error {
 		n, err := rowsAffected(t.ExecContext(ctx, `UPDATE etcd_snapshots SET size = $2 WHERE id = $1`, snapshot.ID, size))
 		if err == nil && n == 0 {
 			return snapshotNotFoundError(snapshot.ID)
@@ -40,7 +40,7 @@ func (s *Store) SaveEtcdSnapshot(ctx context.Context, snapshot fleet.EtcdSnapsho
 
 func (s *Store) insertSnapshotRow(ctx context.Context, snapshot fleet.EtcdSnapshot) error {
 	snapshot.Size = 0 // marks it as incomplete
-	return s.write(ctx, "keep a snapshot of etcd", func(t *tx) error {
+	return s.write(ctx, "store an etcd snapshot", func(t *tx) error {
 		return t.insert(ctx, "etcd_snapshots", snapshotColumns(&snapshot))
 	})
 }
@@ -48,7 +48,7 @@ func (s *Store) insertSnapshotRow(ctx context.Context, snapshot fleet.EtcdSnapsh
 // pruneSnapshots deletes expired snapshots, unless their cluster has an active operation, or its last recovery stopped while
 // there was no etcd. They may then be all that is left of the cluster.
 func (s *Store) pruneSnapshots(ctx context.Context) error {
-	return s.write(ctx, "delete old snapshots of etcd", func(t *tx) error {
+	return s.write(ctx, "delete old etcd snapshots", func(t *tx) error {
 		_, err := t.ExecContext(ctx, `DELETE FROM etcd_snapshots WHERE (made_at < $1 OR size = 0 AND made_at < $2)
 			AND NOT EXISTS (SELECT 1 FROM operations WHERE operations.cluster_id = etcd_snapshots.cluster_id AND server_id = ''
 				AND (state NOT IN ('succeeded', 'failed', 'cancelled') OR state <> 'succeeded' AND kind = 'cluster.recover' AND `+isLatestSQL+`
@@ -59,23 +59,23 @@ func (s *Store) pruneSnapshots(ctx context.Context) error {
 }
 
 func snapshotPieces(id string) pieces {
-	return pieces{"etcd_snapshot_pieces", columns{{"snapshot_id", id}}, "the snapshot of etcd"}
+	return pieces{"etcd_snapshot_pieces", columns{{"snapshot_id", id}}, "the etcd snapshot"}
 }
 
 // EtcdSnapshots lists a cluster's snapshots, newest first.
 func (s *Store) EtcdSnapshots(ctx context.Context, clusterID string) ([]fleet.EtcdSnapshot, error) {
 	all, err := selectAll(ctx, s.reader, snapshotColumns, `etcd_snapshots WHERE cluster_id = $1 AND size > 0 ORDER BY made_at DESC, id DESC`, clusterID)
-	return all, s.wrapError("list the snapshots of etcd", err)
+	return all, s.wrapError("list etcd snapshots", err)
 }
 
 // EtcdSnapshot returns a snapshot's record. The error is fleet.NotFound once it has been pruned.
 func (s *Store) EtcdSnapshot(ctx context.Context, id string) (fleet.EtcdSnapshot, error) {
 	all, err := selectAll(ctx, s.reader, snapshotColumns, `etcd_snapshots WHERE id = $1 AND size > 0`, id)
-	return firstRow(all, s.wrapError("read a snapshot of etcd", err), snapshotNotFoundError(id))
+	return firstRow(all, s.wrapError("read an etcd snapshot", err), snapshotNotFoundError(id))
 }
 
 func snapshotNotFoundError(id string) error {
-	return fleet.Errorf(fleet.NotFound, "there is no snapshot %s of etcd: one is kept for %s", id, fleet.FormatDuration(snapshotRetention))
+	return fleet.Errorf(fleet.NotFound, "etcd snapshot %s not found: snapshots are kept for %s", id, fleet.FormatDuration(snapshotRetention))
 }
 
 func snapshotColumns(snapshot *fleet.EtcdSnapshot) columns {

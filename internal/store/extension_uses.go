@@ -71,7 +71,7 @@ func lockExtensionOwner(ctx context.Context, t *tx, scope fleet.Scope, ownerID s
 		return "", err
 	}
 	if found[0] == "" {
-		return "", fleet.Errorf(fleet.Refused, "server %s belongs to no cluster", displayName(ctx, t, "servers", ownerID)).WithHint("assign it to one first")
+		return "", fleet.Errorf(fleet.Refused, "server %s is not in a cluster", displayName(ctx, t, "servers", ownerID)).WithHint("assign it to one first")
 	}
 	return found[0], nil
 }

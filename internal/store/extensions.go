@@ -47,7 +47,7 @@ func (s *Store) SaveExtension(ctx context.Context, e fleet.Extension, images map
 	r := extensionRow{Extension: e, id: fleet.NewID()}
 	r.Digest, r.CreatedAt = "", s.now()
 	now := toMicros(r.CreatedAt)
-	err := s.write(ctx, "keep extension "+e.Name, func(t *tx) error {
+	err := s.write(ctx, "store extension "+e.Name, func(t *tx) error {
 		return t.insert(ctx, "extensions", append(extensionRowColumns(&r), column{"uploaded_at", now}, column{"used_at", now}))
 	})
 	if err != nil {
@@ -71,7 +71,7 @@ func (s *Store) completeExtension(ctx context.Context, r extensionRow, digest st
 			return err
 		}
 	}
-	return s.write(ctx, "keep extension "+r.Name, func(t *tx) error {
+	return s.write(ctx, "store extension "+r.Name, func(t *tx) error {
 		n, err := t.update(ctx, "extensions", r.id, columns{{"digest", digest}, {"sizes", jsonAdapter{&sizes}}})
 		t.markChanged("extensions", digest)
 		return requireRow(n, err, "extension", r.Name)
@@ -128,7 +128,7 @@ func (s *Store) OpenExtension(ctx context.Context, digest string, arch fleet.Arc
 	}
 	size, ok := r.Sizes[arch]
 	if !ok {
-		return nil, fleet.Errorf(fleet.NotFound, "extension %s has no programs for %s", r.Name, arch).WithHint("put them into rootfs-%s", arch)
+		return nil, fleet.Errorf(fleet.NotFound, "extension %s has no binaries for %s", r.Name, arch).WithHint("add them to rootfs-%s", arch)
 	}
 	return io.NopCloser(&pieceReader{ctx: ctx, store: s, pieces: extensionPieces(r, arch), left: size, missing: notFoundError("extension", r.ID())}), nil
 }

@@ -10,7 +10,7 @@ import (
 
 // SetFacts stores a server's facts. Their architecture replaces the guess from the product name.
 func (s *Store) SetFacts(ctx context.Context, id string, facts fleet.Facts) error {
-	return s.write(ctx, "note the facts of server "+id, func(t *tx) error {
+	return s.write(ctx, "record the facts of server "+id, func(t *tx) error {
 		cores, memory, disks := hardwareTotals(facts)
 		n, err := t.update(ctx, "servers", id, columns{
 			{"facts", mustJSON(facts)},
@@ -78,7 +78,7 @@ func (s *Store) ServersBySerial(ctx context.Context, prefix string, limit int) (
 	all, err := selectAll(ctx, s.reader, serverColumns, `servers
 		WHERE id IN (SELECT server_id FROM server_serials WHERE serial >= $1 AND serial < $2) ORDER BY `+s.sortKeySQL("name")+`, id LIMIT $3`,
 		encoded, encoded+"g", limit) // g sorts after every hex digit
-	return all, s.wrapError("look for servers with serial number "+prefix, err)
+	return all, s.wrapError("look up servers with serial number "+prefix, err)
 }
 
 // forEachFacts calls fn with the facts of each server. Migrations use it to backfill new columns.

@@ -17,13 +17,13 @@ func (s *Store) FileParts(ctx context.Context, ownerID string) ([]fleet.FilePart
 		f.and("owner_id = $?", ownerID)
 	}
 	all, err := selectAll(ctx, s.reader, filePartColumns, `file_parts`+f.where()+` ORDER BY owner_id, part`, f.args...)
-	return all, s.wrapError("list what files had", err)
+	return all, s.wrapError("list records applied from files", err)
 }
 
 // FilePartsOfKind is like FileParts for all records of one kind of document.
 func (s *Store) FilePartsOfKind(ctx context.Context, kind string) ([]fleet.FilePart, error) {
 	all, err := selectAll(ctx, s.reader, filePartColumns, `file_parts WHERE kind = $1 ORDER BY owner_id, part`, kind)
-	return all, s.wrapError("list what files had", err)
+	return all, s.wrapError("list records applied from files", err)
 }
 
 // UpdateFileParts deletes some parts, and then inserts others. It changes the Version, so that of two concurrent applies one is stale.

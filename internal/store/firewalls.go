@@ -40,7 +40,7 @@ func (e *Edit) SetFirewallSettings(ctx context.Context, clusterID string, settin
 
 // SetClusterNetwork records what Kubernetes reports about the network of a cluster that has a firewall.
 func (s *Store) SetClusterNetwork(ctx context.Context, clusterID string, network fleet.ClusterNetwork) error {
-	return s.write(ctx, "note the network of cluster "+clusterID, func(t *tx) error {
+	return s.write(ctx, "record the network of cluster "+clusterID, func(t *tx) error {
 		_, err := t.ExecContext(ctx, `UPDATE firewalls SET network = $2 WHERE cluster_id = $1 AND network <> $2`, clusterID, mustJSON(network))
 		return err
 	})
@@ -77,7 +77,7 @@ func (s *Store) ManagerAddresses(ctx context.Context, clusterID string) ([]fleet
 func (s *Store) RecordManagerAddress(ctx context.Context, a fleet.ManagerAddress, expiry time.Time) error {
 	local, _ := a.Local.MarshalText() // never fails
 	seen, _ := a.Seen.MarshalText()
-	return s.write(ctx, "note an address of the manager", func(t *tx) error {
+	return s.write(ctx, "record an address of the manager", func(t *tx) error {
 		if _, err := t.ExecContext(ctx, `DELETE FROM manager_addresses WHERE cluster_id = $1 AND last_at < $2`, a.ClusterID, toMicros(expiry)); err != nil {
 			return err
 		}

@@ -37,7 +37,7 @@ func lockFirstAdministrator(ctx context.Context, t *tx) (g Generation, err error
 
 // DisableFirstAdministrator switches the first administrator off. The error is fleet.Refused if no person could take over.
 func (s *Store) DisableFirstAdministrator(ctx context.Context) error {
-	return s.write(ctx, "switch admin off", func(t *tx) error {
+	return s.write(ctx, "disable admin", func(t *tx) error {
 		if _, err := lockFirstAdministrator(ctx, t); err != nil {
 			return err
 		}
@@ -46,8 +46,8 @@ func (s *Store) DisableFirstAdministrator(ctx context.Context) error {
 			return err
 		}
 		if !ok {
-			return fleet.Errorf(fleet.Refused, "no other administrator with all rights has logged in yet: nobody could manage").
-				WithHint("first make a person administrator with secrets everywhere, and let them log in")
+			return fleet.Errorf(fleet.Refused, "no other administrator with full permissions has logged in yet: you would be locked out").
+				WithHint("first make a user a global administrator with permission to read secrets, and have them log in")
 		}
 		if _, err := t.removeTokensOf(ctx, rights.FirstAdministrator, true); err != nil {
 			return err
@@ -66,7 +66,7 @@ func (s *Store) EnableFirstAdministrator(ctx context.Context) error {
 
 // EndSignedSessions ends all sessions of the first administrator.
 func (s *Store) EndSignedSessions(ctx context.Context) error {
-	return s.write(ctx, "end the sessions of admin", func(t *tx) error { return endSignedSessions(ctx, t) })
+	return s.write(ctx, "revoke the sessions of admin", func(t *tx) error { return endSignedSessions(ctx, t) })
 }
 
 func endSignedSessions(ctx context.Context, t *tx) error {
@@ -81,7 +81,7 @@ func endSignedSessions(ctx context.Context, t *tx) error {
 
 // EndSignedSession marks a session of the first administrator as ended until its cookie would have expired anyway.
 func (s *Store) EndSignedSession(ctx context.Context, hash string, until time.Time) error {
-	return s.write(ctx, "end a session", func(t *tx) error {
+	return s.write(ctx, "revoke a session", func(t *tx) error {
 		if _, err := t.ExecContext(ctx, `DELETE FROM ended_sessions WHERE expires_at <= $1`, toMicros(s.now())); err != nil {
 			return err
 		}
@@ -98,5 +98,5 @@ func (s *Store) IsSignedSessionEnded(ctx context.Context, hash string, g Generat
 	all, err := queryAll(ctx, s.reader, scanText, `
 		SELECT hash FROM ended_sessions WHERE hash = $1 UNION ALL SELECT value FROM settings WHERE name = '`+generationSetting+`' AND value <> $2`,
 		hash, string(g))
-	return len(all) > 0, s.wrapError("look whether a session was ended", err)
+	return len(all) > 0, s.wrapError("check whether a session was revoked", err)
 }

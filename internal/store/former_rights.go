@@ -49,7 +49,7 @@ func (s *Store) KeyHolders(ctx context.Context) (all []HeldRights, err error) {
 
 	former, err := selectAll(ctx, s.reader, heldRightsColumns, `former_rights ORDER BY at DESC, id DESC`)
 	all = slices.DeleteFunc(append(all, former...), func(h HeldRights) bool { return !reachesKeys(h.Roles) })
-	return all, s.wrapError("list former rights", err)
+	return all, s.wrapError("list former permissions", err)
 }
 
 // heldRights returns the rights that count for the token itself. There are none if it was never used, is a login, or belongs to

@@ -11,7 +11,7 @@ import (
 // SaveForm stores a submitted form, sealed, until the given time, and returns an unguessable ID. It also deletes expired forms.
 func (s *Store) SaveForm(ctx context.Context, body []byte, until time.Time) (id string, err error) {
 	id = rand.Text()
-	err = s.write(ctx, "keep a form", func(t *tx) error {
+	err = s.write(ctx, "store a form", func(t *tx) error {
 		if _, err := t.ExecContext(ctx, `DELETE FROM sent_forms WHERE expires_at <= $1`, toMicros(s.now())); err != nil {
 			return err
 		}
@@ -28,13 +28,13 @@ func (s *Store) SavedForm(ctx context.Context, id string) ([]byte, error) {
 		return body, err
 	}
 	all, err := queryAll(ctx, s.reader, scan, `SELECT body FROM sent_forms WHERE id = $1 AND expires_at > $2`, id, toMicros(s.now()))
-	missing := fleet.Errorf(fleet.NotFound, "the form is gone")
-	return firstRow(all, s.wrapError("read a form that was sent", err), missing)
+	missing := fleet.Errorf(fleet.NotFound, "the form has expired")
+	return firstRow(all, s.wrapError("read a submitted form", err), missing)
 }
 
 // DeleteForm deletes a stored form, if it exists.
 func (s *Store) DeleteForm(ctx context.Context, id string) error {
-	return s.write(ctx, "forget a form", func(t *tx) error {
+	return s.write(ctx, "remove a form", func(t *tx) error {
 		_, err := t.ExecContext(ctx, `DELETE FROM sent_forms WHERE id = $1`, id)
 		return err
 	})
@@ -42,7 +42,7 @@ func (s *Store) DeleteForm(ctx context.Context, id string) error {
 
 // TakeForm deletes a stored form, and reports whether it existed. Of several calls for one form, only one gets true.
 func (s *Store) TakeForm(ctx context.Context, id string) (taken bool, err error) {
-	err = s.write(ctx, "take a form", func(t *tx) error {
+	err = s.write(ctx, "claim a form", func(t *tx) error {
 		n, err := rowsAffected(t.ExecContext(ctx, `DELETE FROM sent_forms WHERE id = $1 AND expires_at > $2`, id, toMicros(s.now())))
 		taken = n > 0
 		return err

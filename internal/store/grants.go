@@ -28,7 +28,7 @@ func (s *Store) Grants(ctx context.Context, clusterID string) ([]fleet.Grant, er
 
 // AddGrant records that an access file is issued.
 func (s *Store) AddGrant(ctx context.Context, g fleet.Grant) error {
-	err := s.write(ctx, "note who has access", func(t *tx) error {
+	err := s.write(ctx, "record issued credentials", func(t *tx) error {
 		if _, err := t.ExecContext(ctx, `DELETE FROM grants WHERE until < $1`, toMicros(s.now().Add(-grantRetention))); err != nil {
 			return err
 		}
@@ -46,7 +46,7 @@ func (s *Store) AddGrant(ctx context.Context, g fleet.Grant) error {
 // ExpireGrants expires the grants for the given APIs that were issued up to before, the time of a CA change. It returns how many
 // it expired.
 func (s *Store) ExpireGrants(ctx context.Context, clusterID string, apis []fleet.API, before time.Time) (expired int, err error) {
-	err = s.write(ctx, "end the access that was given before", func(t *tx) error {
+	err = s.write(ctx, "expire previously issued credentials", func(t *tx) error {
 		expired = 0
 		all, err := queryAll(ctx, t, scanGrant, `SELECT `+grantColumns+` FROM grants WHERE cluster_id = $1 AND at <= $2 AND until > $3`, clusterID, toMicros(before), toMicros(s.now()))
 		if err != nil {

@@ -24,7 +24,7 @@ func (s *Store) Hours(ctx context.Context, since time.Time, subjectIDs ...string
 	f.and("start >= $?", toMicros(since))
 	whereIn(&f, "subject_id", subjectIDs)
 	all, err := selectAll(ctx, s.reader, hourColumns, `hours`+f.where()+` ORDER BY start, subject_id`, f.args...)
-	return all, s.wrapError("list hours", err)
+	return all, s.wrapError("list hourly history", err)
 }
 
 // LastObservedHour returns the start of the newest hour in which the manager ran, or the zero time.
@@ -52,7 +52,7 @@ func (s *Store) SaveHours(ctx context.Context, since time.Time, hours []fleet.Ho
 		return nil
 	}
 
-	return s.write(ctx, "save hours", func(t *tx) error {
+	return s.write(ctx, "save hourly history", func(t *tx) error {
 		for _, h := range hours {
 			if err := t.upsert(ctx, "hours", "subject_id, start", hourKeyColumns(&h), hourValueColumns(&h)); err != nil {
 				return err

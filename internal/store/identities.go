@@ -58,7 +58,7 @@ func (s *Store) IdentityOf(ctx context.Context, ref string) (SignOnIdentity, err
 func (s *Store) FindIdentity(ctx context.Context, issuer, subject string) (SignOnIdentity, bool, error) {
 	all, err := selectAll(ctx, s.reader, s.identityColumns, `identities WHERE issuer = $1 AND subject = $2`, issuer, subject)
 	if err != nil || len(all) == 0 {
-		return SignOnIdentity{}, false, s.wrapError("look for an identity", err)
+		return SignOnIdentity{}, false, s.wrapError("look up an identity", err)
 	}
 	return all[0], true, nil
 }
@@ -67,7 +67,7 @@ func (s *Store) FindIdentity(ctx context.Context, issuer, subject string) (SignO
 // account has an identity.
 func (s *Store) CreateIdentity(ctx context.Context, i SignOnIdentity) (SignOnIdentity, error) {
 	i.ID = fleet.NewID()
-	err := s.write(ctx, "add person "+i.Name, func(t *tx) error {
+	err := s.write(ctx, "add user "+i.Name, func(t *tx) error {
 		if _, err := lockFirstAdministrator(ctx, t); err != nil {
 			return err
 		}
@@ -77,7 +77,7 @@ func (s *Store) CreateIdentity(ctx context.Context, i SignOnIdentity) (SignOnIde
 		}
 		i.PersonID = p.ID
 		if err := t.insert(ctx, "identities", s.identityColumns(&i)); err != nil {
-			return wrapNameTaken(err, "person", i.Name)
+			return wrapNameTaken(err, "user", i.Name)
 		}
 		return s.copyToPeople(ctx, t, i)
 	})
@@ -124,7 +124,7 @@ func (s *Store) RemoveBlockedIdentity(ctx context.Context, i SignOnIdentity) err
 // UseOnce reports whether this is the first use of a value with this hash, on any replica. It remembers the use until the value
 // expires.
 func (s *Store) UseOnce(ctx context.Context, hash string, until time.Time) (first bool, err error) {
-	err = s.write(ctx, "note the use of a login's value", func(t *tx) error {
+	err = s.write(ctx, "record the use of a one-time value", func(t *tx) error {
 		if _, err := t.ExecContext(ctx, `DELETE FROM ended_sessions WHERE expires_at <= $1`, toMicros(s.now())); err != nil {
 			return err
 		}

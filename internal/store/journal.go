@@ -15,7 +15,7 @@ import (
 func (s *Store) CreateOperation(ctx context.Context, op fleet.Operation, input []byte) error {
 	action := "create operation " + op.Kind
 	if op.ID == "" || op.Kind == "" {
-		return fleet.Errorf(fleet.Internal, "%s: it needs an id and a kind", action)
+		return fleet.Errorf(fleet.Internal, "%s: id and kind are required", action)
 	}
 	if op.CreatedAt.IsZero() {
 		op.CreatedAt = s.now()
@@ -46,7 +46,7 @@ func (s *Store) wrapBusyError(ctx context.Context, op fleet.Operation, err error
 	case findErr != nil:
 		return findErr
 	case !found:
-		return fleet.Errorf(fleet.Conflict, "operation %s exists already, or the one in its way ended this moment", op.ID).
+		return fleet.Errorf(fleet.Conflict, "operation %s already exists, or a conflicting one just finished", op.ID).
 			WithHint("try again")
 	case op.ServerID != "":
 		return fleet.Errorf(fleet.Conflict, "server %s is busy with %s (operation %s, %s)", displayName(ctx, s.writer, "servers", op.ServerID), other.Kind, other.ID, other.State).
@@ -70,7 +70,7 @@ func (s *Store) findConflictingOperation(ctx context.Context, op fleet.Operation
 	f.and("state NOT IN ('succeeded', 'failed', 'cancelled')")
 	all, err := selectAll(ctx, s.writer, operationColumns, `operations`+f.where()+` ORDER BY created_at, id`, f.args...)
 	if err != nil || len(all) == 0 {
-		return fleet.Operation{}, false, s.wrapError("look for the active operation", err)
+		return fleet.Operation{}, false, s.wrapError("look up the active operation", err)
 	}
 	return all[0], true, nil
 }
@@ -246,7 +246,7 @@ func (s *Store) CheckRevision(ctx context.Context, id string, revision int64) er
 	case err == nil && current != revision:
 		return workflow.ErrFenced
 	}
-	return s.wrapError("look at operation "+id, err)
+	return s.wrapError("check operation "+id, err)
 }
 
 // fencedError returns workflow.ErrFenced, or NotFound if the operation does not exist.

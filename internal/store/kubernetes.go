@@ -10,7 +10,7 @@ import (
 // SetKubernetesVersions stores a cluster's current and wanted Kubernetes version, and the progress of its upgrade. The error is
 // fleet.Conflict if either version has changed since old was read.
 func (s *Store) SetKubernetesVersions(ctx context.Context, old fleet.Cluster, version, wanted string, upgrade fleet.KubernetesUpgrade) error {
-	return s.write(ctx, "note the Kubernetes of cluster "+old.Name, func(t *tx) error {
+	return s.write(ctx, "record the Kubernetes version of cluster "+old.Name, func(t *tx) error {
 		n, err := rowsAffected(t.ExecContext(ctx, `
 			UPDATE clusters SET kubernetes_version = $3, wanted_kubernetes = $4, kubernetes_ahead = $5
 			WHERE id = $1 AND kubernetes_version = $2 AND wanted_kubernetes = $6`,
@@ -19,7 +19,7 @@ func (s *Store) SetKubernetesVersions(ctx context.Context, old fleet.Cluster, ve
 			return err
 		}
 		if n == 0 {
-			return fleet.Errorf(fleet.Conflict, "cluster %s has another version of Kubernetes by now", old.Name).WithHint("try again")
+			return fleet.Errorf(fleet.Conflict, "the Kubernetes version of cluster %s has changed", old.Name).WithHint("try again")
 		}
 		t.markChanged("clusters", old.ID)
 		return nil

@@ -152,7 +152,7 @@ func (s *Store) RevisionContents(ctx context.Context, revision string) (fleet.Co
 		return fleet.Contents{}, s.wrapError("read revision "+revision, err)
 	}
 	if len(all) == 0 {
-		return fleet.Contents{}, fleet.Errorf(fleet.NotFound, "no revision %q", revision).WithHint("`revisions` of the config, cluster or server lists them")
+		return fleet.Contents{}, fleet.Errorf(fleet.NotFound, "no revision %q", revision).WithHint("to list revisions, run `talos-manager layer revisions LAYER`")
 	}
 	return all[0].Contents, nil
 }
@@ -192,7 +192,7 @@ func (e *Edit) SaveLayer(ctx context.Context, c LayerEdit) (fleet.Layer, error) 
 		return old, err
 	}
 	if c.Base != "" && c.Base != BaseRevision(old) && !(c.Verb == VerbDraft && c.Base == old.Draft) {
-		return old, fleet.Errorf(fleet.Conflict, "the patches of %s %s were changed by somebody else meanwhile", c.Scope, c.OwnerID).
+		return old, fleet.Errorf(fleet.Conflict, "the patches of %s %s were modified concurrently", c.Scope, c.OwnerID).
 			WithHint("check what changed, and save again")
 	}
 

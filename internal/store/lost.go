@@ -17,7 +17,7 @@ func lostRecordColumns(l *fleet.LostRecord) columns {
 
 // SetLost records that a server was given up as lost. The zero value clears that.
 func (s *Store) SetLost(ctx context.Context, id string, loss fleet.LostRecord) error {
-	return s.write(ctx, "note the loss of server "+id, func(t *tx) error { return setLost(ctx, t, id, loss) })
+	return s.write(ctx, "record the loss of server "+id, func(t *tx) error { return setLost(ctx, t, id, loss) })
 }
 
 // SetLost is like Store.SetLost, within the edit.

@@ -50,5 +50,5 @@ func (e *Edit) SetManualAddress(ctx context.Context, v fleet.Server) error {
 	if _, err := e.s.readServer(ctx, e.t, v.ID); err != nil {
 		return err
 	}
-	return fleet.Errorf(fleet.Conflict, "server %s has an operation that is not finished", v.Name).WithHint("wait for it, or cancel it")
+	return fleet.Errorf(fleet.Conflict, "server %s has an active operation", v.Name).WithHint("wait for it, or cancel it")
 }

@@ -114,7 +114,7 @@ func (s *Store) migrateTables(ctx context.Context, to int) error {
 		return err
 	}
 	if current > len(files) {
-		return s.newerDatabaseError(fmt.Sprintf("version %d of its tables, this program knows %d", current, len(files)))
+		return s.newerDatabaseError(fmt.Sprintf("schema version %d, but this binary supports %d", current, len(files)))
 	}
 	for version := current + 1; version <= min(to, len(files)); version++ {
 		if err := s.runMigration(ctx, version, files[version-1]); err != nil {
@@ -180,7 +180,7 @@ func migrateRiver[TTx any](ctx context.Context, s *Store, driver riverdriver.Dri
 	}
 	if _, err := m.ExistingVersions(ctx); err != nil {
 		if strings.Contains(err.Error(), "not found in migrator bundle") {
-			return s.newerDatabaseError("queue tables that this program does not know: " + err.Error())
+			return s.newerDatabaseError("queue tables that this binary does not support: " + err.Error())
 		}
 		return s.wrapError("read the queue's version", err)
 	}
@@ -195,6 +195,6 @@ func migrateRiver[TTx any](ctx context.Context, s *Store, driver riverdriver.Dri
 }
 
 func (s *Store) newerDatabaseError(reason string) error {
-	return fleet.Errorf(fleet.Refused, "database %s was made by a newer talos-manager: it has %s", s.name, reason).
-		WithHint("run the newer program again, or restore the backup from before the upgrade")
+	return fleet.Errorf(fleet.Refused, "database %s was written by a newer talos-manager: it has %s", s.name, reason).
+		WithHint("run the newer binary, or restore a backup from before the upgrade")
 }

@@ -10,7 +10,7 @@ import (
 // the hashes of the config that the node runs.
 // If the node differs from the config that it last ran, it stores fleet.ChangedOnNode instead.
 func (s *Store) SetConfigDrift(ctx context.Context, id string, fields int, hash, hashWithoutImage string) error {
-	return s.write(ctx, "note what the node on server "+id+" runs", func(t *tx) error {
+	return s.write(ctx, "record what the node on server "+id+" runs", func(t *tx) error {
 		n, err := rowsAffected(t.ExecContext(ctx, `
 			UPDATE servers SET differs = $2, differs_since = CASE WHEN $2 = 0 THEN 0 WHEN differs > 0 THEN differs_since ELSE $3 END,
 				runs = CASE WHEN $2 = 0 THEN $4 WHEN runs = $4 OR runs_without_image = $5 THEN $6 ELSE runs END,
@@ -36,7 +36,7 @@ func (s *Store) SetPendingReboot(ctx context.Context, id string, old, updated fl
 	if before == after {
 		return nil
 	}
-	return s.write(ctx, "note what waits for the reboot of server "+id, func(t *tx) error {
+	return s.write(ctx, "record changes pending a reboot of server "+id, func(t *tx) error {
 		n, err := rowsAffected(t.ExecContext(ctx, `UPDATE servers SET waits = $2 WHERE id = $1 AND waits = $3`, id, after, before))
 		if n > 0 {
 			t.markChangedForReaders("servers", id)
@@ -47,7 +47,7 @@ func (s *Store) SetPendingReboot(ctx context.Context, id string, old, updated fl
 
 // SetObserved stores the server's fleet.Observed state.
 func (s *Store) SetObserved(ctx context.Context, id string, o fleet.Observed) error {
-	return s.write(ctx, "note what the node on server "+id+" has", func(t *tx) error {
+	return s.write(ctx, "record what the node on server "+id+" has", func(t *tx) error {
 		_, err := t.ExecContext(ctx, `UPDATE servers SET observed = $2 WHERE id = $1 AND observed <> $2`, id, mustJSON(o))
 		return err
 	})
@@ -55,7 +55,7 @@ func (s *Store) SetObserved(ctx context.Context, id string, o fleet.Observed) er
 
 // SetNodeImage records the image that a node was seen to run.
 func (s *Store) SetNodeImage(ctx context.Context, id string, image fleet.NodeImage) error {
-	return s.write(ctx, "note the image of the node on server "+id, func(t *tx) error {
+	return s.write(ctx, "record the image of the node on server "+id, func(t *tx) error {
 		n, err := rowsAffected(t.ExecContext(ctx, `UPDATE servers SET image = $2 WHERE id = $1 AND image <> $2`, id, mustJSON(image)))
 		if n > 0 {
 			t.markChangedForReaders("servers", id)
@@ -66,7 +66,7 @@ func (s *Store) SetNodeImage(ctx context.Context, id string, image fleet.NodeIma
 
 // SetImageDrifts stores the ImageDrift of each server. It leaves out a server whose Image has changed since it was read.
 func (s *Store) SetImageDrifts(ctx context.Context, servers []fleet.Server) error {
-	return s.write(ctx, "note how the images of nodes differ from the settings", func(t *tx) error {
+	return s.write(ctx, "record the image drift of nodes", func(t *tx) error {
 		for _, v := range servers {
 			drift := ""
 			if !v.ImageDrift.IsZero() {

@@ -26,12 +26,12 @@ func scanNotice(r row) (n fleet.Notice, err error) {
 // Notices lists the open and the recently resolved notices, oldest first.
 func (s *Store) Notices(ctx context.Context) ([]fleet.Notice, error) {
 	all, err := queryAll(ctx, s.reader, scanNotice, `SELECT about, what, since, until FROM notices ORDER BY since, about`)
-	return all, s.wrapError("list notices", err)
+	return all, s.wrapError("list alerts", err)
 }
 
 // UpdateNotices stores the current notices, marks others as resolved, and deletes old resolved ones.
 func (s *Store) UpdateNotices(ctx context.Context, current []fleet.Notice, resolvedKeys []string) error {
-	return s.write(ctx, "note what needs a person", func(t *tx) error {
+	return s.write(ctx, "record alerts", func(t *tx) error {
 		for _, n := range current {
 			if _, err := t.ExecContext(ctx, `INSERT INTO notices (about, what, since, until) VALUES ($1, $2, $3, 0)
 				ON CONFLICT (about) DO UPDATE SET what = excluded.what, since = excluded.since, until = 0`, n.Key, mustJSON(n), toMicros(n.Since)); err != nil {
@@ -64,7 +64,7 @@ func scanSentNotice(r row) (t SentNotice, err error) {
 
 func (s *Store) SentNotices(ctx context.Context, notifierID string) ([]SentNotice, error) {
 	all, err := queryAll(ctx, s.reader, scanSentNotice, `SELECT about, sent, over, grade FROM notices_told WHERE notifier_id = $1`, notifierID)
-	return all, s.wrapError("list what was told", err)
+	return all, s.wrapError("list sent alerts", err)
 }
 
 // ClaimNotices claims the sending of notices, or of their resolution, to a notifier. It returns the notices that no other
@@ -77,7 +77,7 @@ func (s *Store) ClaimNotices(ctx context.Context, notifierID string, notices []f
 	if resolved {
 		statement = `UPDATE notices_told SET claimed = $3 WHERE notifier_id = $1 AND about = $2 AND claimed < $4 AND sent <> 0 AND over = 0`
 	}
-	err = s.write(ctx, "take up to tell what needs a person", func(t *tx) error {
+	err = s.write(ctx, "claim alerts for delivery", func(t *tx) error {
 		claimed = nil
 		for _, notice := range notices {
 			args := []any{notifierID, notice.Key, toMicros(s.now()), toMicros(s.now().Add(-noticeClaimTimeout))}
@@ -103,7 +103,7 @@ func (s *Store) MarkNoticesSent(ctx context.Context, notifierID string, notices 
 	if resolved {
 		statement = `UPDATE notices_told SET claimed = 0, over = $3 WHERE notifier_id = $1 AND about = $2`
 	}
-	return s.write(ctx, "note what was told", func(t *tx) error {
+	return s.write(ctx, "record sent alerts", func(t *tx) error {
 		for _, notice := range notices {
 			args := []any{notifierID, notice.Key, toMicros(s.now())}
 			if !resolved {

@@ -52,41 +52,41 @@ func (a notifierAdapter) Value() (driver.Value, error) {
 func (s *Store) CreateNotifier(ctx context.Context, n fleet.Notifier) (fleet.Notifier, error) {
 	s.fillIDAndTime(&n.ID, &n.CreatedAt)
 	n.Problem, n.ProblemAt = "", time.Time{}
-	return n, s.Edit(ctx, "add notifier "+n.Name, nil, func(e *Edit) error { return e.CreateNotifier(ctx, n) })
+	return n, s.Edit(ctx, "add alert channel "+n.Name, nil, func(e *Edit) error { return e.CreateNotifier(ctx, n) })
 }
 
 // CreateNotifier is like Store.CreateNotifier, within the edit. ID and CreatedAt must already be set.
 func (e *Edit) CreateNotifier(ctx context.Context, n fleet.Notifier) error {
 	e.t.markChanged("notifiers", n.ID)
-	return wrapNameTaken(e.t.insert(ctx, "notifiers", e.s.notifierColumns(&n)), "notifier", n.Name)
+	return wrapNameTaken(e.t.insert(ctx, "notifiers", e.s.notifierColumns(&n)), "alert channel", n.Name)
 }
 
 // UpdateNotifier updates a notifier. The error is fleet.Conflict if its new name is taken.
 func (s *Store) UpdateNotifier(ctx context.Context, n fleet.Notifier) error {
-	return s.Edit(ctx, "change notifier "+n.Name, nil, func(e *Edit) error { return e.UpdateNotifier(ctx, n) })
+	return s.Edit(ctx, "change alert channel "+n.Name, nil, func(e *Edit) error { return e.UpdateNotifier(ctx, n) })
 }
 
 // UpdateNotifier is like Store.UpdateNotifier, within the edit.
 func (e *Edit) UpdateNotifier(ctx context.Context, n fleet.Notifier) error {
 	changed, err := e.t.update(ctx, "notifiers", n.ID, e.s.notifierUpdateColumns(&n))
 	e.t.markChanged("notifiers", n.ID)
-	return wrapNameTaken(requireRow(changed, err, "notifier", n.ID), "notifier", n.Name)
+	return wrapNameTaken(requireRow(changed, err, "alert channel", n.ID), "alert channel", n.Name)
 }
 
 // Notifier returns the notifier with this ID or name.
 func (s *Store) Notifier(ctx context.Context, ref string) (fleet.Notifier, error) {
-	return getByRef(ctx, s, "notifier", ref, s.notifierColumns, `notifiers WHERE id = $1 OR name = $1`)
+	return getByRef(ctx, s, "alert channel", ref, s.notifierColumns, `notifiers WHERE id = $1 OR name = $1`)
 }
 
 // Notifiers lists all notifiers, sorted by name.
 func (s *Store) Notifiers(ctx context.Context) ([]fleet.Notifier, error) {
 	all, err := selectAll(ctx, s.reader, s.notifierColumns, `notifiers ORDER BY `+s.sortKeySQL("name"))
-	return all, s.wrapError("list notifiers", err)
+	return all, s.wrapError("list alert channels", err)
 }
 
 // SetNotifierProblem records why a message was not delivered; "" means that it was.
 func (s *Store) SetNotifierProblem(ctx context.Context, id, problem string) error {
-	return s.write(ctx, "note whether notifier "+id+" works", func(t *tx) error {
+	return s.write(ctx, "record whether alert channel "+id+" works", func(t *tx) error {
 		n, err := rowsAffected(t.ExecContext(ctx, `UPDATE notifiers SET problem = $2, problem_at = $3 WHERE id = $1 AND problem <> $2`, id, sanitize(problem), toMicros(s.now())))
 		if n > 0 {
 			t.markChanged("notifiers", id)
@@ -96,7 +96,7 @@ func (s *Store) SetNotifierProblem(ctx context.Context, id, problem string) erro
 }
 
 func (s *Store) RemoveNotifier(ctx context.Context, id string) error {
-	return s.Edit(ctx, "remove notifier "+id, nil, func(e *Edit) error { return e.RemoveNotifier(ctx, id) })
+	return s.Edit(ctx, "remove alert channel "+id, nil, func(e *Edit) error { return e.RemoveNotifier(ctx, id) })
 }
 
 // RemoveNotifier is like Store.RemoveNotifier, within the edit.
@@ -104,5 +104,5 @@ func (e *Edit) RemoveNotifier(ctx context.Context, id string) error {
 	e.t.watch(ctx, "notifiers", id)
 	n, err := rowsAffected(e.t.ExecContext(ctx, `DELETE FROM notifiers WHERE id = $1`, id))
 	e.t.markChanged("notifiers", id)
-	return requireRow(n, err, "notifier", id)
+	return requireRow(n, err, "alert channel", id)
 }

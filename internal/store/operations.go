@@ -183,7 +183,7 @@ func (s *Store) readOperationValues(ctx context.Context, q queryer, id string) (
 // OperationInput returns the JSON input that an operation was started with.
 func (s *Store) OperationInput(ctx context.Context, id string) ([]byte, error) {
 	r, err := s.readJournalRow(ctx, s.reader, id)
-	return r.input, s.wrapError("read what operation "+id+" was ordered with", err)
+	return r.input, s.wrapError("read what operation "+id+" was started with", err)
 }
 
 // OperationInputs is like OperationInput for several operations. It returns the inputs by ID.

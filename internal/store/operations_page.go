@@ -100,7 +100,7 @@ func (s *Store) RunTimes(ctx context.Context, kind string, limit int) ([]RunTime
 		return v, err
 	}, `SELECT id, created_at, finished_at FROM operations WHERE kind = $1 AND state = 'succeeded' ORDER BY created_at DESC, id DESC LIMIT $2`, kind, limit)
 	slices.Reverse(all)
-	return all, s.wrapError("read how long operations took", err)
+	return all, s.wrapError("read operation durations", err)
 }
 
 // filterSampleSize is how many of the newest records are scanned for the choices that a filter offers.
@@ -110,14 +110,14 @@ const filterSampleSize = 2000
 func (s *Store) OperationActors(ctx context.Context) ([]string, error) {
 	all, err := queryAll(ctx, s.reader, scanText,
 		`SELECT DISTINCT actor FROM (SELECT actor FROM operations ORDER BY created_at DESC, id DESC LIMIT $1) AS newest ORDER BY actor`, filterSampleSize)
-	return all, s.wrapError("list who asked for operations", err)
+	return all, s.wrapError("list the actors of operations", err)
 }
 
 // EventActors lists the distinct actors of recent events.
 func (s *Store) EventActors(ctx context.Context) ([]string, error) {
 	all, err := queryAll(ctx, s.reader, scanText,
 		`SELECT DISTINCT actor FROM (SELECT actor FROM events ORDER BY at DESC, id DESC LIMIT $1) AS newest ORDER BY actor`, filterSampleSize)
-	return all, s.wrapError("list who events are by", err)
+	return all, s.wrapError("list the actors of events", err)
 }
 
 // EventVerbs lists the distinct verbs of recent events.

@@ -49,7 +49,7 @@ func (s *Store) serverOrderBy(sort string) (string, error) {
 	column, ok := columns[sort]
 	if !ok {
 		return "", fleet.Errorf(fleet.Invalid, "servers cannot be sorted by %q", sort).
-			WithHint("use name, hostname, product, location, state, power, role, private, cores, memory, disks, seen or created, with '-' in front for the other order")
+			WithHint("use name, hostname, product, location, state, power, role, private, cores, memory, disks, seen or created; prefix with '-' to reverse")
 	}
 	if column == name {
 		return " ORDER BY " + name + direction + ", id" + direction, nil

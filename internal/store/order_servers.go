@@ -93,10 +93,10 @@ func (e *Edit) checkNoOpenOrders(ctx context.Context, noun, id string) error {
 		return err
 	}
 	name := displayName(ctx, e.t, noun+"s", id)
-	refusal := fleet.Errorf(fleet.Refused, "%s %s has orders of Cloud servers that cost money, or will: %s", noun, name, joinFewNames(names))
+	refusal := fleet.Errorf(fleet.Refused, "%s %s has Cloud server orders that are or will be billed: %s", noun, name, joinFewNames(names))
 	if noun == "cluster" {
-		return refusal.WithHint("to remove the cluster with its orders: %s. To drop one order: %s",
+		return refusal.WithHint("to remove the cluster with its orders: %s. To cancel one order: %s",
 			fleet.Command("down", name), fleet.Command("server orders", "", "--drop", names[0]))
 	}
-	return refusal.WithHint("destroy the servers that exist. To give up an order, and keep its server if it has one: %s", fleet.Command("server orders", "", "--drop", names[0]))
+	return refusal.WithHint("destroy the existing servers. To cancel an order but keep its server, if any: %s", fleet.Command("server orders", "", "--drop", names[0]))
 }

@@ -44,7 +44,7 @@ func personColumns(p *Person) columns {
 
 // CreatePerson inserts a person. The error is fleet.Conflict if a person or token has the name.
 func (s *Store) CreatePerson(ctx context.Context, p Person) (Person, error) {
-	err := s.write(ctx, "add person "+p.Name, func(t *tx) error { return s.insertPerson(ctx, t, &p) })
+	err := s.write(ctx, "add user "+p.Name, func(t *tx) error { return s.insertPerson(ctx, t, &p) })
 	return p, err
 }
 
@@ -54,24 +54,24 @@ func (s *Store) insertPerson(ctx context.Context, t *tx, p *Person) error {
 	}
 	s.fillIDAndTime(&p.ID, &p.CreatedAt)
 	t.markChanged("people", p.ID)
-	return wrapNameTaken(t.insert(ctx, "people", personColumns(p)), "person", p.Name)
+	return wrapNameTaken(t.insert(ctx, "people", personColumns(p)), "user", p.Name)
 }
 
 // Person returns the person with this ID or name.
 func (s *Store) Person(ctx context.Context, ref string) (Person, error) {
-	return getByRef(ctx, s, "person", ref, personColumns, `people WHERE id = $1 OR name = $1`)
+	return getByRef(ctx, s, "user", ref, personColumns, `people WHERE id = $1 OR name = $1`)
 }
 
 // People lists all people, sorted by name.
 func (s *Store) People(ctx context.Context) ([]Person, error) {
 	all, err := selectAll(ctx, s.reader, personColumns, `people ORDER BY `+s.sortKeySQL("name"))
-	return all, s.wrapError("list people", err)
+	return all, s.wrapError("list users", err)
 }
 
 // SetPersonRoles replaces a person's roles. The error is fleet.Conflict if they are no longer p.Roles, and fleet.Refused if no
 // administrator would be left.
 func (s *Store) SetPersonRoles(ctx context.Context, p Person, roles rights.Set) error {
-	return s.write(ctx, "change person "+p.Name, func(t *tx) error {
+	return s.write(ctx, "change user "+p.Name, func(t *tx) error {
 		return keepAdministrator(ctx, t, p, func() error {
 			if err := s.notePersonChange(ctx, t, p.ID, func(p *Person) { p.Roles = roles }); err != nil {
 				return err
@@ -79,7 +79,7 @@ func (s *Store) SetPersonRoles(ctx context.Context, p Person, roles rights.Set) 
 			t.watch(ctx, "people", p.ID)
 			n, err := rowsAffected(t.ExecContext(ctx, `UPDATE people SET roles = $3 WHERE id = $1 AND roles = $2`, p.ID, mustJSON(p.Roles), mustJSON(roles)))
 			if err == nil && n == 0 {
-				return fleet.Errorf(fleet.Conflict, "somebody else has just changed or removed %s", p.Name).WithHint("try again")
+				return fleet.Errorf(fleet.Conflict, "%s was modified or removed concurrently", p.Name).WithHint("try again")
 			}
 			t.markChanged("people", p.ID)
 			return err
@@ -90,7 +90,7 @@ func (s *Store) SetPersonRoles(ctx context.Context, p Person, roles rights.Set) 
 // RemovePerson deletes a person with their credentials, sessions and tokens, and returns the names of the tokens. The error is
 // fleet.Refused if no administrator would be left.
 func (s *Store) RemovePerson(ctx context.Context, p Person) (tokens []string, err error) {
-	err = s.write(ctx, "remove person "+p.Name, func(t *tx) error {
+	err = s.write(ctx, "remove user "+p.Name, func(t *tx) error {
 		return keepAdministrator(ctx, t, p, func() error {
 			if tokens, err = endAccess(ctx, t, p.ID); err != nil {
 				return err
@@ -104,7 +104,7 @@ func (s *Store) RemovePerson(ctx context.Context, p Person) (tokens []string, er
 			t.watch(ctx, "people", p.ID)
 			n, err := rowsAffected(t.ExecContext(ctx, `DELETE FROM people WHERE id = $1`, p.ID))
 			t.markChanged("people", p.ID)
-			return requireRow(n, err, "person", p.Name)
+			return requireRow(n, err, "user", p.Name)
 		})
 	})
 	return tokens, err
@@ -112,7 +112,7 @@ func (s *Store) RemovePerson(ctx context.Context, p Person) (tokens []string, er
 
 // EndAccess deletes a person's sessions and tokens, and returns the names of the tokens.
 func (s *Store) EndAccess(ctx context.Context, p Person) (tokens []string, err error) {
-	err = s.write(ctx, "end the sessions and tokens of "+p.Name, func(t *tx) error {
+	err = s.write(ctx, "revoke the sessions and tokens of "+p.Name, func(t *tx) error {
 		tokens, err = endAccess(ctx, t, p.ID)
 		return err
 	})
@@ -146,8 +146,8 @@ func keepAdministrator(ctx context.Context, t *tx, p Person, change func() error
 	if after, err := hasAdministrator(ctx, t); err != nil || after || !before {
 		return err
 	}
-	return fleet.Errorf(fleet.Refused, "%s is the last administrator with all rights, and admin is switched off: nobody could manage", p.Name).
-		WithHint("first make another person administrator with secrets everywhere, and let them log in")
+	return fleet.Errorf(fleet.Refused, "%s is the last administrator with full permissions, and admin is disabled: you would be locked out", p.Name).
+		WithHint("first make another user a global administrator with permission to read secrets, and have them log in")
 }
 
 // hasAdministrator reports whether a person has all rights, has proven that they can log in, and was not refused by the

@@ -42,7 +42,7 @@ func (s *Store) writePieces(ctx context.Context, p pieces, data io.Reader) (size
 		}
 
 		row := append(columns{{"piece", piece}, {"data", s.seal(buffer[:n], p.table, "data", p.sealKey(piece))}}, p.key...)
-		if err := s.write(ctx, "keep "+p.what, func(t *tx) error { return t.insert(ctx, p.table, row) }); err != nil {
+		if err := s.write(ctx, "store "+p.what, func(t *tx) error { return t.insert(ctx, p.table, row) }); err != nil {
 			return size, err
 		}
 		size += int64(n)

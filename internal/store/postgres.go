@@ -58,7 +58,7 @@ func (s *Store) connectPostgres(ctx context.Context, config *pgxpool.Config) (*p
 	single := config.ConnConfig.Copy()
 	single.DefaultQueryExecMode = pgx.QueryExecModeSimpleProtocol
 	conn, err := pgx.ConnectConfig(ctx, single)
-	return conn, s.wrapError("ask the database", err)
+	return conn, s.wrapError("query the database", err)
 }
 
 // connectOnce connects to a database that may not be ours. The store is only good for wrapping errors.
@@ -108,7 +108,7 @@ func (s *Store) probePostgres(ctx context.Context, config *pgxpool.Config, o Opt
 	address := convertRailsURL(o.DatabaseURL)
 	var process, maxConns int
 	if err := conn.QueryRow(ctx, `SELECT pg_backend_pid(), current_setting('max_connections')::int`).Scan(&process, &maxConns); err != nil {
-		return s.wrapError("ask the database", err)
+		return s.wrapError("query the database", err)
 	}
 	if s.pooled = uint32(process) != conn.PgConn().PID(); s.pooled && !strings.Contains(address, "default_query_exec_mode") {
 		config.ConnConfig.DefaultQueryExecMode = pgx.QueryExecModeCacheDescribe
@@ -157,6 +157,6 @@ func convertRailsURL(address string) string {
 
 // invalidURLError hides the parser's error, which may contain a password.
 func invalidURLError(error) error {
-	return fleet.Errorf(fleet.Invalid, "the database address cannot be read").
-		WithHint("set DATABASE_URL to postgres://USER:PASSWORD@HOST:5432/DATABASE; write special characters of the password as %%40 and so on")
+	return fleet.Errorf(fleet.Invalid, "invalid database URL").
+		WithHint("set DATABASE_URL to postgres://USER:PASSWORD@HOST:5432/DATABASE; percent-encode special characters in the password, like %%40")
 }

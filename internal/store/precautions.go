@@ -21,7 +21,7 @@ func (s *Store) Precautions(ctx context.Context) (map[string]*fleet.Precautions,
 	dismissals, dismissalsErr := queryAll(ctx, s.reader, scanDismissal, `SELECT COALESCE(cluster_id, ''), precaution FROM dismissed_precautions`)
 	channels, channelsErr := queryAll(ctx, s.reader, scanText, `SELECT id FROM "notifiers" LIMIT 1`)
 	if err := errors.Join(planesErr, plansErr, backupsErr, passedErr, dismissalsErr, channelsErr); err != nil {
-		return nil, s.wrapError("read the precautions of clusters", err)
+		return nil, s.wrapError("read the production checklists", err)
 	}
 
 	all := map[string]*fleet.Precautions{}

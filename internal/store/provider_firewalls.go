@@ -67,7 +67,7 @@ func (s *Store) ProviderFirewall(ctx context.Context, serverID string) (Provider
 func (s *Store) SaveProviderFirewall(ctx context.Context, f *ProviderFirewall) error {
 	next := *f
 	next.Revision++
-	err := s.write(ctx, "note the provider's firewall of server "+f.ServerID, func(t *tx) error {
+	err := s.write(ctx, "record the provider's firewall of server "+f.ServerID, func(t *tx) error {
 		if f.Revision > 0 {
 			if err := removeProviderFirewall(ctx, t, *f); err != nil {
 				return err
@@ -87,7 +87,7 @@ func (s *Store) SaveProviderFirewall(ctx context.Context, f *ProviderFirewall) e
 
 // RemoveProviderFirewall deletes a record. The error is fleet.Conflict if it was written since it was read.
 func (s *Store) RemoveProviderFirewall(ctx context.Context, f ProviderFirewall) error {
-	return s.write(ctx, "forget the provider's firewall of server "+f.ServerID, func(t *tx) error { return removeProviderFirewall(ctx, t, f) })
+	return s.write(ctx, "remove the provider's firewall of server "+f.ServerID, func(t *tx) error { return removeProviderFirewall(ctx, t, f) })
 }
 
 func removeProviderFirewall(ctx context.Context, t *tx, f ProviderFirewall) error {
@@ -99,5 +99,5 @@ func removeProviderFirewall(ctx context.Context, t *tx, f ProviderFirewall) erro
 }
 
 func providerFirewallConflict() error {
-	return fleet.Errorf(fleet.Conflict, "it has changed meanwhile").WithHint("try again")
+	return fleet.Errorf(fleet.Conflict, "it was modified concurrently").WithHint("try again")
 }

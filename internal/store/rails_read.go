@@ -31,23 +31,23 @@ func ReadRails(ctx context.Context, from string) (RailsTables, error) {
 	return readRailsSQLite(ctx, from)
 }
 
-const nameRailsDatabaseHint = "name its database with --from: its DATABASE_URL, or its file storage/production.sqlite3"
+const nameRailsDatabaseHint = "pass its database with --from: its DATABASE_URL, or the file storage/production.sqlite3"
 
 func notRailsError(name string) error {
-	return fleet.Errorf(fleet.Invalid, "database %s has no tables of the Talos Manager in Ruby on Rails", name).WithHint(nameRailsDatabaseHint)
+	return fleet.Errorf(fleet.Invalid, "database %s has no tables from the Rails version of Talos Manager", name).WithHint(nameRailsDatabaseHint)
 }
 
 func readRailsPostgres(ctx context.Context, address string) (RailsTables, error) {
 	s, conn, err := connectOnce(ctx, address)
 	if fleet.KindOf(err) == fleet.Unavailable {
-		return nil, fleet.Errorf(fleet.Unavailable, "%w", err).WithHint("check its address, and that it can be reached from here")
+		return nil, fleet.Errorf(fleet.Unavailable, "%w", err).WithHint("check its URL, and that it is reachable from this machine")
 	}
 	if err != nil {
 		return nil, err
 	}
 	defer conn.Close(context.WithoutCancel(ctx))
 	if l, err := readPostgresLayout(ctx, conn); err != nil {
-		return nil, s.wrapError("ask the database", err)
+		return nil, s.wrapError("query the database", err)
 	} else if !l.rails {
 		return nil, notRailsError(s.name)
 	}
@@ -130,8 +130,8 @@ func copySQLite(path, dir string) (string, error) {
 		case err != nil:
 			return "", fleet.Errorf(fleet.Invalid, "read the database of the Rails application: %w", err).WithHint(nameRailsDatabaseHint)
 		case suffix == "" && !bytes.HasPrefix(text, []byte("SQLite format 3\x00")):
-			return "", fleet.Errorf(fleet.Invalid, "%s is no SQLite database", path).
-				WithHint("if it is a dump, load it into a Postgres with psql or pg_restore, and give --from the address of that")
+			return "", fleet.Errorf(fleet.Invalid, "%s is not a SQLite database", path).
+				WithHint("if it is a dump, load it into Postgres with psql or pg_restore, and pass that URL to --from")
 		}
 		if err := os.WriteFile(copied+suffix, text, 0o600); err != nil {
 			return "", err

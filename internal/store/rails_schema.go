@@ -17,14 +17,14 @@ const (
 )
 
 // ErrRailsDatabase means that a database belongs to the Rails application, and has not been imported.
-var ErrRailsDatabase = errors.New("belongs to the Talos Manager in Ruby on Rails")
+var ErrRailsDatabase = errors.New("belongs to the Rails version of Talos Manager")
 
-const useEmptyDatabase = "give DATABASE_URL an empty database"
+const useEmptyDatabase = "point DATABASE_URL at an empty database"
 
 // RailsDatabaseError returns the error for the Rails application's database. toStartEmpty says how to do without it.
 func RailsDatabaseError(name, toStartEmpty string) error {
 	return fleet.Errorf(fleet.Refused, "database %s %w; nothing in it was changed", name, ErrRailsDatabase).
-		WithHint("import it first. To see what comes along: %s\nto start without its records, %s", fleet.Command("import rails", "", "--dry-run"), toStartEmpty)
+		WithHint("import it first. To preview the import: %s\nto start without its records, %s", fleet.Command("import rails", "", "--dry-run"), toStartEmpty)
 }
 
 // postgresLayout tells whose tables a Postgres database has.
@@ -47,14 +47,14 @@ func (s *Store) chooseSchema(ctx context.Context, conn *pgx.Conn, config *pgx.Co
 	l, err := readPostgresLayout(ctx, conn)
 	switch {
 	case err != nil:
-		return s.wrapError("ask the database", err)
+		return s.wrapError("query the database", err)
 	case !l.rails && (l.ours || !l.imported):
 		return nil
 	case !l.imported && !o.BesideRails:
 		return RailsDatabaseError(s.name, useEmptyDatabase)
 	case s.pooled:
-		return fleet.Errorf(fleet.Refused, "database %s is behind a pooler, which cannot select the schema beside the tables of the Rails application", s.name).
-			WithHint("give DATABASE_URL the address of Postgres itself")
+		return fleet.Errorf(fleet.Refused, "database %s is behind a connection pooler, which cannot select the manager's schema next to the Rails tables", s.name).
+			WithHint("point DATABASE_URL directly at Postgres")
 	}
 
 	// Postgres ignores a schema that does not exist, so the connections outlive the renaming.
@@ -64,7 +64,7 @@ func (s *Store) chooseSchema(ctx context.Context, conn *pgx.Conn, config *pgx.Co
 	}
 	if _, err := conn.Exec(ctx, `CREATE SCHEMA IF NOT EXISTS `+importingSchema); err != nil {
 		return fleet.Errorf(fleet.Refused, "create a schema in database %s: %w", s.name, err).
-			WithHint("grant its user CREATE on the database. Or " + useEmptyDatabase + ", and name the old one with --from")
+			WithHint("grant its user CREATE on the database. Or " + useEmptyDatabase + ", and pass the old one with --from")
 	}
 	return nil
 }
@@ -95,5 +95,5 @@ func CheckNotRails(ctx context.Context, databaseURL string) (exists bool, err er
 	if err == nil && l.rails && !l.imported {
 		return false, RailsDatabaseError(s.name, useEmptyDatabase)
 	}
-	return l.ours || l.imported, s.wrapError("ask the database", err)
+	return l.ours || l.imported, s.wrapError("query the database", err)
 }

@@ -51,7 +51,7 @@ func wrapNameTaken(err error, kind, name string) error {
 }
 
 func nameTakenError(kind, name string) error {
-	return fleet.Errorf(fleet.Conflict, "there is a %s %q already", kind, name).WithHint("choose another name")
+	return fleet.Errorf(fleet.Conflict, "%s %q already exists", kind, name).WithHint("choose another name")
 }
 
 func scanText(r row) (text string, err error) {

@@ -101,7 +101,7 @@ func (s *Store) Records(ctx context.Context, previous *Records) (*Records, error
 	}
 	err := s.readTx(ctx, func(q queryer) error { return s.readRecords(ctx, q, r) })
 	if err != nil {
-		return nil, s.wrapError("read what machine configs are made from", err)
+		return nil, s.wrapError("read the machine config inputs", err)
 	}
 	return r, nil
 }

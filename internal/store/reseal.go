@@ -58,7 +58,7 @@ const (
 )
 
 func (s *Store) resealColumn(ctx context.Context, c sealedColumn) (resealed int, err error) {
-	action := fmt.Sprintf("seal %s of %s anew", c.column, c.table)
+	action := fmt.Sprintf("re-encrypt %s of %s", c.column, c.table)
 	var keys [][]any
 	for after := []any(nil); ; after = keys[len(keys)-1] {
 		if keys, err = c.nextKeys(ctx, s.reader, after); err != nil || len(keys) == 0 {

@@ -25,7 +25,7 @@ func (s *Store) StartRestoreRun(ctx context.Context, run fleet.RestoreRun) error
 			ON CONFLICT (cluster_id) DO UPDATE SET what = excluded.what, alive_until = excluded.alive_until WHERE restore_runs.alive_until <= $4`,
 			run.ClusterID, mustJSON(run), toMicros(run.AliveUntil), toMicros(run.StartedAt)))
 		if err == nil && n == 0 {
-			return fleet.Errorf(fleet.Conflict, "a restore test of this cluster is running").WithHint("wait until it has ended")
+			return fleet.Errorf(fleet.Conflict, "a restore test of this cluster is running").WithHint("wait for it to finish")
 		}
 		t.markChanged("backups", run.ClusterID)
 		return err

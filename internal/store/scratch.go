@@ -52,7 +52,7 @@ func isAbandonedScratchDir(folder string) bool {
 		}
 		info, err := file.Info()
 		if err == nil && time.Since(info.ModTime()) < scratchMaxIdle {
-			err = errors.New("somebody writes in it")
+			err = errors.New("it is in use")
 		}
 		ours = ours || file.Name() == scratchMarkerFile || file.Name() == ScratchFile // earlier releases wrote no marker
 		return err

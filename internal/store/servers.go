@@ -224,12 +224,12 @@ func (s *Store) ServersByUUID(ctx context.Context, uuid string) ([]fleet.Server,
 	all, err := selectAll(ctx, s.reader, serverColumnsWithFacts, `servers
 			WHERE (uuid = $1 AND uuid <> '' AND uuid_override = '') OR (uuid_override = $1 AND uuid_override <> '') ORDER BY id`,
 		strings.ToLower(strings.TrimSpace(uuid)))
-	return all, s.wrapError("look for servers with UUID "+uuid, err)
+	return all, s.wrapError("look up servers with UUID "+uuid, err)
 }
 
 // SetUUIDOverride records the UUID override in a server's META; "" clears it.
 func (s *Store) SetUUIDOverride(ctx context.Context, id, uuid string) error {
-	return s.write(ctx, "note the UUID override of server "+id, func(t *tx) error {
+	return s.write(ctx, "record the UUID override of server "+id, func(t *tx) error {
 		t.watch(ctx, "servers", id)
 		n, err := rowsAffected(t.ExecContext(ctx, `UPDATE servers SET uuid_override = $2 WHERE id = $1`, id, strings.ToLower(uuid)))
 		t.markChanged("servers", id)
@@ -239,7 +239,7 @@ func (s *Store) SetUUIDOverride(ctx context.Context, id, uuid string) error {
 
 // SetLastNodeUUID records the UUID that a server's Talos reported.
 func (s *Store) SetLastNodeUUID(ctx context.Context, id, uuid string) error {
-	return s.write(ctx, "note the UUID of the node on server "+id, func(t *tx) error {
+	return s.write(ctx, "record the UUID of the node on server "+id, func(t *tx) error {
 		n, err := rowsAffected(t.ExecContext(ctx, `UPDATE servers SET ran_as = $2 WHERE id = $1`, id, strings.ToLower(uuid)))
 		t.markChangedForReaders("servers", id)
 		return requireRow(n, err, "server", id)
@@ -248,7 +248,7 @@ func (s *Store) SetLastNodeUUID(ctx context.Context, id, uuid string) error {
 
 // SetNodeVersions records the versions that a server's node was seen to run.
 func (s *Store) SetNodeVersions(ctx context.Context, id, talos, kubernetes string) error {
-	return s.write(ctx, "note what server "+id+" runs", func(t *tx) error {
+	return s.write(ctx, "record what server "+id+" runs", func(t *tx) error {
 		// An upgrade or a rollback outdates every check of machine configs. The first versions of a new node were known before.
 		if err := t.QueryRowContext(ctx, `
 			SELECT EXISTS (SELECT 1 FROM servers WHERE id = $1 AND (talos_version NOT IN ('', $2) OR kubernetes_version NOT IN ('', $3)))`,
@@ -263,7 +263,7 @@ func (s *Store) SetNodeVersions(ctx context.Context, id, talos, kubernetes strin
 
 // SetInstalled records what an install wrote on a server, and clears what was known about its previous node.
 func (s *Store) SetInstalled(ctx context.Context, id string, install fleet.InstallRecord) error {
-	return s.write(ctx, "note what was installed on server "+id, func(t *tx) error {
+	return s.write(ctx, "record what was installed on server "+id, func(t *tx) error {
 		n, err := rowsAffected(t.ExecContext(ctx, `UPDATE servers SET installed = $2, differs = 0, differs_since = 0, runs = '', runs_without_image = '', waits = '', config_form = '', volumes = NULL, observed = '', image = '', image_drift = '' WHERE id = $1`, id, mustJSON(install)))
 		t.markChanged("servers", id) // the config of a self-installing server names the disk
 		if err := requireRow(n, err, "server", id); err != nil {
@@ -310,13 +310,13 @@ func (s *Store) stateConflictError(ctx context.Context, t *tx, id string, from, 
 	if err != nil {
 		return err
 	}
-	return fleet.Errorf(fleet.Conflict, "server %s is %s, not %s: it does not become %s", v.Name, v.State, from, to).
-		WithHint("somebody was faster: check its operations")
+	return fleet.Errorf(fleet.Conflict, "server %s is %s, not %s: cannot change it to %s", v.Name, v.State, from, to).
+		WithHint("it was modified concurrently: check its operations")
 }
 
 // SetProviderStatus stores what the provider reports about one server between two syncs.
 func (s *Store) SetProviderStatus(ctx context.Context, id, name, status string, power fleet.Power, locked bool, at time.Time) error {
-	return s.write(ctx, "note the status of server "+id, func(t *tx) error {
+	return s.write(ctx, "record the status of server "+id, func(t *tx) error {
 		t.watch(ctx, "servers", id)
 		n, err := t.update(ctx, "servers", id, columns{
 			{"name", name},
@@ -333,7 +333,7 @@ func (s *Store) SetProviderStatus(ctx context.Context, id, name, status string, 
 
 // SetVSwitch records a server's vSwitch by our ID; "" means none.
 func (s *Store) SetVSwitch(ctx context.Context, id, vswitchID string) error {
-	return s.write(ctx, "note the vSwitch of server "+id, func(t *tx) error {
+	return s.write(ctx, "record the vSwitch of server "+id, func(t *tx) error {
 		n, err := rowsAffected(t.ExecContext(ctx, `UPDATE servers SET vswitch_id = $2 WHERE id = $1`, id, nullIfEmpty(vswitchID)))
 		t.markChanged("servers", id)
 		return requireRow(n, err, "server", id)
@@ -343,7 +343,7 @@ func (s *Store) SetVSwitch(ctx context.Context, id, vswitchID string) error {
 // RemoveServer deletes a server that its provider no longer lists, or that was added manually. The error is fleet.Conflict while
 // it is listed, is in a cluster or has an active operation.
 func (s *Store) RemoveServer(ctx context.Context, id string) error {
-	return s.Edit(ctx, "forget server "+id, nil, func(e *Edit) error { return e.RemoveServer(ctx, id) })
+	return s.Edit(ctx, "remove server "+id, nil, func(e *Edit) error { return e.RemoveServer(ctx, id) })
 }
 
 // RemoveServer is like Store.RemoveServer, within the edit.
@@ -368,7 +368,7 @@ func (e *Edit) RemoveServer(ctx context.Context, id string) error {
 	case v.Assignment.Assigned():
 		reason = "belongs to a cluster"
 	case !v.MissingAt.IsZero() || v.Provider == fleet.Manual:
-		reason = "has an operation that is not finished"
+		reason = "has an active operation"
 	}
 	return fleet.Errorf(fleet.Conflict, "server %s %s", v.Name, reason)
 }

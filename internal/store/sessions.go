@@ -38,7 +38,7 @@ func (s *Store) AddSession(ctx context.Context, session Session, oldest time.Tim
 	p, at := session.Person, toMicros(session.StartedAt)
 	return s.write(ctx, "start a session of "+p.Name, func(t *tx) error {
 		n, err := t.update(ctx, "people", p.ID, columns{{"login_at", at}})
-		if err := requireRow(n, err, "person", p.Name); err != nil {
+		if err := requireRow(n, err, "user", p.Name); err != nil {
 			return err
 		}
 		if _, err := t.ExecContext(ctx, `DELETE FROM sessions WHERE started_at < $1`, toMicros(oldest)); err != nil {
@@ -61,7 +61,7 @@ func (s *Store) AddSession(ctx context.Context, session Session, oldest time.Tim
 func (s *Store) Session(ctx context.Context, hash string) (Session, bool, error) {
 	all, err := selectAll(ctx, s.reader, requestSessionColumns, sessionsFrom+` WHERE sessions.hash = $1`, hash)
 	if err != nil || len(all) == 0 {
-		return Session{}, false, s.wrapError("look for a session", err)
+		return Session{}, false, s.wrapError("look up a session", err)
 	}
 	all[0].Hash = hash
 	return all[0], true, nil
@@ -75,7 +75,7 @@ func (s *Store) Sessions(ctx context.Context, personID string) ([]Session, error
 
 // TouchSession records the use of a session.
 func (s *Store) TouchSession(ctx context.Context, hash string, now time.Time) error {
-	return s.write(ctx, "note the use of a session", func(t *tx) error {
+	return s.write(ctx, "record the use of a session", func(t *tx) error {
 		_, err := t.ExecContext(ctx, `UPDATE sessions SET seen_at = $2 WHERE hash = $1`, hash, toMicros(now))
 		return err
 	})
@@ -83,7 +83,7 @@ func (s *Store) TouchSession(ctx context.Context, hash string, now time.Time) er
 
 // RemoveSession ends a session.
 func (s *Store) RemoveSession(ctx context.Context, session Session) error {
-	return s.write(ctx, "end a session", func(t *tx) error {
+	return s.write(ctx, "revoke a session", func(t *tx) error {
 		_, err := t.ExecContext(ctx, `DELETE FROM sessions WHERE hash = $1`, session.Hash)
 		t.markChanged("sessions", session.Person.ID)
 		return err
@@ -92,7 +92,7 @@ func (s *Store) RemoveSession(ctx context.Context, session Session) error {
 
 // RemoveSessions ends all sessions of a person, except the one with the hash keep.
 func (s *Store) RemoveSessions(ctx context.Context, p Person, keep string) error {
-	return s.write(ctx, "end the sessions of "+p.Name, func(t *tx) error { return deleteSessions(ctx, t, p.ID, keep) })
+	return s.write(ctx, "revoke the sessions of "+p.Name, func(t *tx) error { return deleteSessions(ctx, t, p.ID, keep) })
 }
 
 // deleteSessions also ends the person's logins on the command line, which a stolen session could have confirmed.

@@ -20,7 +20,7 @@ func (s *Store) ClustersOfSchematic(ctx context.Context, id string) ([]string, e
 func (s *Store) clustersUsing(ctx context.Context, column, id string) ([]string, error) {
 	ids, err := queryAll(rights.Unscoped(ctx), s.reader, scanText, `
 		SELECT id FROM clusters WHERE `+column+` = $1 UNION SELECT cluster_id FROM servers WHERE `+column+` = $1 AND cluster_id IS NOT NULL`, id)
-	return ids, s.wrapError("look which clusters use "+id, err)
+	return ids, s.wrapError("find the clusters that use "+id, err)
 }
 
 // VisibleServers returns the IDs of the servers in a limited scope, each with the time from which it has been in its cluster. That

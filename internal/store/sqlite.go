@@ -77,8 +77,8 @@ func Lock(ctx context.Context, dataDir string) (unlock func(), err error) {
 func (s *Store) lockExclusive(ctx context.Context) error {
 	unlock, err := lockFile(context.WithoutCancel(ctx), s.name+".running", 0) // the lock outlives Open
 	if e, ok := errors.AsType[*sqlite.Error](err); ok && e.Code()&0xff == sqlite3.SQLITE_BUSY {
-		return fleet.Errorf(fleet.Conflict, "another talos-manager runs with the database %s", s.name).
-			WithHint("stop it first, or give this one another data directory; several replicas need Postgres")
+		return fleet.Errorf(fleet.Conflict, "another talos-manager is using the database %s", s.name).
+			WithHint("stop it first, or use a different data directory; multiple replicas need Postgres")
 	}
 	if err != nil {
 		return s.wrapError("lock the database", err)
@@ -116,7 +116,7 @@ func ensurePrivateFile(path string) error {
 func cannotWriteError(path string, err error) error {
 	e := fleet.Errorf(fleet.Invalid, "open the database: %w", err)
 	if errors.Is(err, fs.ErrPermission) {
-		return e.WithHint("the user that runs talos-manager has to own %s and all files in it; or choose another data directory", filepath.Dir(path))
+		return e.WithHint("the user that runs talos-manager must own %s and all files in it; or choose another data directory", filepath.Dir(path))
 	}
-	return e.WithHint("choose another data directory than %s", filepath.Dir(path))
+	return e.WithHint("choose a data directory other than %s", filepath.Dir(path))
 }

@@ -23,7 +23,7 @@ func (s *Store) EnsureSSHKey(ctx context.Context, generate func() (SSHKey, error
 	if k, err = generate(); err != nil {
 		return SSHKey{}, err
 	}
-	err = s.write(ctx, "keep the SSH key", func(t *tx) error {
+	err = s.write(ctx, "store the SSH key", func(t *tx) error {
 		_, err := t.ExecContext(ctx, `
 			INSERT INTO ssh_keys (name, public, private, created_at) VALUES ($1, $2, $3, $4) ON CONFLICT (name) DO NOTHING`,
 			sshKeyName, k.Public, s.seal(k.Private, "ssh_keys", "private", sshKeyName), toMicros(s.now()))

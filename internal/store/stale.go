@@ -110,9 +110,9 @@ func (e *Edit) stopOrders(ctx context.Context, cause string) error {
 		from, now, event := o.State, e.s.now(), "stopped the order of "
 		switch {
 		case from == fleet.OrderWanted:
-			o.State, o.ClosedAt, event = fleet.OrderDropped, now, "dropped the order of "
+			o.State, o.ClosedAt, event = fleet.OrderDropped, now, "cancelled the order of "
 		case from == fleet.OrderLeaving || from == fleet.OrderDeleting:
-			o.State, event = fleet.OrderJoined, "dropped the removal of "
+			o.State, event = fleet.OrderJoined, "cancelled the removal of "
 		case from.IsUnfinished() && !o.Cancelled:
 			o.Cancelled, o.Problem, o.StoppedAt, o.RetryAt = true, "it was stopped because "+cause, now, time.Time{}
 			if from == fleet.OrderSent { // its server is still looked for, but not ordered again

@@ -39,5 +39,5 @@ func (s *Store) StepTimes(ctx context.Context, kind string, limit int) ([]StepTi
 		WHERE step.state = 'succeeded' AND op.id IN (
 			SELECT id FROM operations WHERE kind = $1 AND state = 'succeeded' ORDER BY created_at DESC, id DESC LIMIT $2)
 		ORDER BY op.created_at DESC, op.id DESC, step.position`, kind, limit)
-	return all, s.wrapError("read how long steps took", err)
+	return all, s.wrapError("read step durations", err)
 }

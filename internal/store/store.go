@@ -86,7 +86,7 @@ var _ workflow.Journal = (*Store)(nil)
 func Open(ctx context.Context, o Options) (*Store, error) {
 	s := &Store{box: o.Box, log: o.Logger, now: o.Now, hub: newHub(), stop: func() {}, unlock: func() {}}
 	if s.box == nil {
-		return nil, fleet.Errorf(fleet.Invalid, "no key to seal secrets with")
+		return nil, fleet.Errorf(fleet.Invalid, "no encryption key is set")
 	}
 	if s.log == nil {
 		s.log = slog.Default()
@@ -108,13 +108,13 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 func (s *Store) connect(ctx context.Context, o Options) error {
 	switch {
 	case o.DatabaseURL == "" && o.DataDir == "":
-		return fleet.Errorf(fleet.Invalid, "neither a data directory nor a database address is given")
+		return fleet.Errorf(fleet.Invalid, "no data directory or database URL is set")
 	case o.DatabaseURL == "":
 		return s.openSQLite(ctx, o)
 	case isPostgresURL(o.DatabaseURL):
 		return s.openPostgres(ctx, o)
 	}
-	return fleet.Errorf(fleet.Invalid, "the database address does not begin with postgres://").
+	return fleet.Errorf(fleet.Invalid, "the database URL must start with postgres://").
 		WithHint("set DATABASE_URL to postgres://USER:PASSWORD@HOST:5432/DATABASE, or unset it to use SQLite")
 }
 
@@ -182,5 +182,5 @@ func (s *Store) Postgres() *pgxpool.Pool { return s.pool }
 
 // Ping checks that the database answers.
 func (s *Store) Ping(ctx context.Context) error {
-	return s.wrapError("ask the database", s.reader.db.PingContext(ctx))
+	return s.wrapError("query the database", s.reader.db.PingContext(ctx))
 }

@@ -26,7 +26,7 @@ func (e *Edit) SetAdoptedNode(ctx context.Context, v fleet.Server) error {
 
 // SetTakenOver forgets which machine config a server's node ran, because it has been out of the manager's hands.
 func (s *Store) SetTakenOver(ctx context.Context, id string) error {
-	return s.write(ctx, "note the take-over of server "+id, func(t *tx) error {
+	return s.write(ctx, "record the adoption of server "+id, func(t *tx) error {
 		n, err := t.update(ctx, "servers", id, columns{{"runs", fleet.TakenOver}, {"runs_without_image", ""}})
 		t.markChangedForReaders("servers", id)
 		return requireRow(n, err, "server", id)
@@ -35,7 +35,7 @@ func (s *Store) SetTakenOver(ctx context.Context, id string) error {
 
 // SetConfigForm records the form of a node's machine config; see fleet.Server.ConfigForm.
 func (s *Store) SetConfigForm(ctx context.Context, id, form string) error {
-	return s.write(ctx, "note the form of the machine config of server "+id, func(t *tx) error {
+	return s.write(ctx, "record the config version of server "+id, func(t *tx) error {
 		n, err := rowsAffected(t.ExecContext(ctx, `UPDATE servers SET config_form = $2 WHERE id = $1`, id, form))
 		t.markChanged("servers", id)
 		return requireRow(n, err, "server", id)

@@ -34,15 +34,15 @@ func (s *Store) OverlappingOperations(ctx context.Context, q OverlapQuery) ([]fl
 	clause := where + ` ORDER BY created_at, id` + f.limitOffset(q.Limit, 0)
 	t, err := s.reader.begin(ctx)
 	if err != nil {
-		return nil, s.wrapError("list operations of one time", err)
+		return nil, s.wrapError("list operations in a time range", err)
 	}
 	defer t.Rollback()
 
 	all, err := selectAll(ctx, t, operationColumns, `operations`+clause, f.args...)
 	if err != nil {
-		return nil, s.wrapError("list operations of one time", err)
+		return nil, s.wrapError("list operations in a time range", err)
 	}
-	return all, s.wrapError("list the steps of operations of one time", loadSteps(ctx, t, all, clause, f.args))
+	return all, s.wrapError("list operation steps in a time range", loadSteps(ctx, t, all, clause, f.args))
 }
 
 // loadSteps fills in the steps of the operations that clause selects, in one statement.

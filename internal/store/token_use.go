@@ -16,7 +16,7 @@ const tokenUseResolution = time.Minute
 func (s *Store) UseToken(ctx context.Context, hash string, now time.Time) (Token, error) {
 	found, err := selectAll(ctx, s.reader, tokenColumns, `tokens WHERE hash = $1`, hash)
 	if err != nil {
-		return Token{}, s.wrapError("look for a token", err)
+		return Token{}, s.wrapError("look up a token", err)
 	}
 	if len(found) == 0 {
 		return s.UseRoleToken(ctx, hash, now)
@@ -28,7 +28,7 @@ func (s *Store) UseToken(ctx context.Context, hash string, now time.Time) (Token
 func (s *Store) UseRoleToken(ctx context.Context, hash string, now time.Time) (Token, error) {
 	found, err := s.selectRoleTokens(ctx, s.reader, `t.hash = $1`, hash)
 	if err != nil {
-		return Token{}, s.wrapError("look for a token", err)
+		return Token{}, s.wrapError("look up a token", err)
 	}
 	if len(found) == 0 {
 		return Token{}, unknownTokenError()
@@ -53,7 +53,7 @@ func (s *Store) useSecret(ctx context.Context, secret Token, now time.Time) (Tok
 		return token, err
 	}
 
-	err := s.write(ctx, "note the use of token "+token.Name, func(t *tx) error {
+	err := s.write(ctx, "record the use of token "+token.Name, func(t *tx) error {
 		table, _ := secret.table()
 		_, err := t.ExecContext(ctx, `UPDATE `+table+` SET used_at = $2 WHERE hash = $1 AND used_at = $3`, secret.Hash, toMicros(now), toMicros(secret.UsedAt))
 		return err
@@ -79,11 +79,11 @@ func (s *Store) tokenOfPrevious(ctx context.Context, previous Token, now time.Ti
 
 	switch {
 	case err != nil:
-		return Token{}, s.wrapError("look for a token", err)
+		return Token{}, s.wrapError("look up a token", err)
 	case len(found) == 0:
 		return Token{}, unknownTokenError()
 	case !previous.ExpiresAt.After(now):
-		return Token{}, fleet.Errorf(fleet.Unauthorized, "token %s was renewed, and this secret was good until %s", found[0].Name, previous.ExpiresAt.UTC().Format(utcLayout)).
+		return Token{}, fleet.Errorf(fleet.Unauthorized, "token %s was renewed, and this secret expired at %s", found[0].Name, previous.ExpiresAt.UTC().Format(utcLayout)).
 			WithHint("use the new secret")
 	}
 	found[0].Replaced = true
@@ -97,10 +97,10 @@ func (t *Token) checkExpiry(now time.Time) error {
 	case t.ExpiresAt.IsZero():
 		return nil
 	case !t.ExpiresAt.After(now):
-		return fleet.Errorf(fleet.Unauthorized, "token %s has expired: it was good until %s", t.Name, t.ExpiresAt.UTC().Format(utcLayout)).WithHint("%s", t.renewalHint())
+		return fleet.Errorf(fleet.Unauthorized, "token %s has expired: it was valid until %s", t.Name, t.ExpiresAt.UTC().Format(utcLayout)).WithHint("%s", t.renewalHint())
 	case t.CreatedAt.After(now.Add(fleet.MaxClockSkew)):
-		return fleet.Errorf(fleet.Unauthorized, "token %s was made at %s, and the manager's clock says %s: it does not know whether the token has expired",
-			t.Name, t.CreatedAt.UTC().Format(utcLayout), now.UTC().Format(utcLayout)).WithHint("set the manager's clock; or %s", t.renewalHint())
+		return fleet.Errorf(fleet.Unauthorized, "token %s was created at %s, but the manager's clock reads %s: cannot verify its expiry",
+			t.Name, t.CreatedAt.UTC().Format(utcLayout), now.UTC().Format(utcLayout)).WithHint("correct the manager's clock, or %s", t.renewalHint())
 	}
 	return nil
 }

@@ -108,7 +108,7 @@ func (t *tx) makeRoomForToken(ctx context.Context, token Token) error {
 		return err
 	}
 	if n >= maxTokensPerOwner {
-		return fleet.Errorf(fleet.Conflict, "its owner has %d tokens, which is the limit", n).WithHint("revoke some")
+		return fleet.Errorf(fleet.Conflict, "its owner has reached the limit of %d tokens", n).WithHint("revoke unused tokens")
 	}
 	return nil
 }

@@ -7,7 +7,7 @@ import (
 
 // SetVolumeConfig stores the part of a machine config that a node's volumes were created with. Nil means unknown.
 func (s *Store) SetVolumeConfig(ctx context.Context, id string, config []byte) error {
-	return s.write(ctx, "note the volumes of server "+id, func(t *tx) error {
+	return s.write(ctx, "record the volumes of server "+id, func(t *tx) error {
 		known, err := s.readVolumeConfigs(ctx, t, ` AND id = $1`, id)
 		if err != nil || bytes.Equal(known[id], config) {
 			return err

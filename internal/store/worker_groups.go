@@ -19,18 +19,18 @@ func workerGroupColumns(g *fleet.WorkerGroup) columns {
 // WorkerGroups lists the groups of a cluster, or of all clusters for "", by name.
 func (s *Store) WorkerGroups(ctx context.Context, clusterID string) ([]fleet.WorkerGroup, error) {
 	all, err := selectAll(ctx, s.reader, workerGroupColumns, `worker_groups WHERE $1 IN ('', cluster_id) ORDER BY name, cluster_id`, clusterID)
-	return all, s.wrapError("list groups of workers", err)
+	return all, s.wrapError("list node pools", err)
 }
 
 // WorkerGroup returns the group with this ID.
 func (s *Store) WorkerGroup(ctx context.Context, id string) (fleet.WorkerGroup, error) {
 	g, err := selectGroup(ctx, s.reader, id)
-	return g, s.wrapError("read a group of workers", err)
+	return g, s.wrapError("read a node pool", err)
 }
 
 func selectGroup(ctx context.Context, q queryer, id string) (fleet.WorkerGroup, error) {
 	all, err := selectAll(ctx, q, workerGroupColumns, `worker_groups WHERE id = $1`, id)
-	return firstRow(all, err, notFoundError("group of workers", id))
+	return firstRow(all, err, notFoundError("pool", id))
 }
 
 // LockWorkerGroup returns a group, and keeps other transactions from locking it until the commit.

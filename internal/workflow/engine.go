@@ -148,7 +148,7 @@ func NewEngine[TTx any](driver riverdriver.Driver[TTx], journal Journal, kinds [
 	}
 	for _, k := range kinds {
 		if _, ok := e.kinds[k.Name]; ok || k.Name == "" || k.Steps == nil {
-			return nil, fmt.Errorf("workflow: kind %q has no name, no steps or is there twice", k.Name)
+			return nil, fmt.Errorf("workflow: kind %q has no name, has no steps or is a duplicate", k.Name)
 		}
 		e.kinds[k.Name] = k
 	}
@@ -165,7 +165,7 @@ func NewEngine[TTx any](driver riverdriver.Driver[TTx], journal Journal, kinds [
 func (e *Engine) Start(ctx context.Context) error {
 	if e.opts.SingleReplica {
 		if err := e.journal.ReleaseLeases(ctx, e.opts.Replica); err != nil {
-			return fmt.Errorf("release the leases of an earlier life: %w", err)
+			return fmt.Errorf("release the leases of a previous run: %w", err)
 		}
 	}
 	if err := e.queue.open(ctx); err != nil {

@@ -10,7 +10,7 @@ import (
 
 // ErrFenced means that a slice wrote with a stale revision: another replica has the operation, or a person cancelled it. The
 // slice stops at once and writes nothing more.
-var ErrFenced = errors.New("another replica has this operation")
+var ErrFenced = errors.New("another replica owns this operation")
 
 // ErrNotDue means that an operation cannot be claimed now, because it is final, asking, waiting or leased.
 var ErrNotDue = errors.New("operation is not due")

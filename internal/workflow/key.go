@@ -120,7 +120,7 @@ func Encode(edits ...Edit) (map[string][]byte, error) {
 	values := map[string][]byte{}
 	for _, e := range edits {
 		if strings.HasPrefix(e.key, "workflow:") {
-			return nil, fmt.Errorf("value %q is the engine's", e.key)
+			return nil, fmt.Errorf("value %q is reserved by the engine", e.key)
 		}
 		if e.value == nil {
 			values[e.key] = nil

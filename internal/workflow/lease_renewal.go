@@ -13,7 +13,7 @@ import (
 // MaxStepTimeout is the upper limit of Step.Timeout.
 const MaxStepTimeout = 30 * time.Minute
 
-var errLeaseLost = errors.New("the database did not take in time that this goes on")
+var errLeaseLost = errors.New("the operation's lease could not be renewed in time")
 
 // callWithRenewal runs a long step and renews the lease while it works. As for any step, its context ends before the lease does.
 func (r *Run) callWithRenewal(ctx context.Context, s Step) error {
@@ -36,7 +36,7 @@ func (r *Run) callWithRenewal(ctx context.Context, s Step) error {
 	case errors.Is(context.Cause(stepCtx), errLeaseLost):
 		return errLeaseLost
 	case timed.Err() != nil:
-		return fmt.Errorf("not done within %s: %w", fleet.FormatDuration(limit), err)
+		return fmt.Errorf("timed out after %s: %w", fleet.FormatDuration(limit), err)
 	}
 	return err
 }

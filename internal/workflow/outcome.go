@@ -251,7 +251,7 @@ func (p *Pause) toOutcome(state stepState, now time.Time, interval func(requeste
 
 // timeoutOutcome fails the step, or schedules its next attempt.
 func (p *Pause) timeoutOutcome(state stepState, now time.Time) outcome {
-	out := failedOutcome(fleet.Errorf(fleet.Unavailable, "waited %s for %s", fleet.FormatDuration(p.timeout), p.reason).WithHint("%s", p.advice).WithCause(p.cause))
+	out := failedOutcome(fleet.Errorf(fleet.Unavailable, "timed out after %s waiting for %s", fleet.FormatDuration(p.timeout), p.reason).WithHint("%s", p.advice).WithCause(p.cause))
 	if state.Timeouts++; state.Timeouts >= p.attempts {
 		return out
 	}
@@ -305,7 +305,7 @@ func retryTime(err error) (at time.Time, reason string) {
 	if errors.As(err, &waiter) {
 		return timed.RetryAt(), waiter.WaitsFor()
 	}
-	return timed.RetryAt(), "the rate budget to come back"
+	return timed.RetryAt(), "the rate limit to reset"
 }
 
 // retryDelay returns the delay given to Retry, or an exponential backoff. The backoff has 20% jitter, so that operations that

@@ -36,7 +36,7 @@ func (e *Engine) Enqueue(ctx context.Context, req Request) (fleet.Operation, err
 
 func (e *Engine) enqueue(ctx context.Context, id string, req Request) (fleet.Operation, error) {
 	if _, ok := e.kinds[req.Kind]; !ok {
-		return fleet.Operation{}, fleet.Errorf(fleet.Invalid, "there is no operation %q", req.Kind)
+		return fleet.Operation{}, fleet.Errorf(fleet.Invalid, "unknown operation kind %q", req.Kind)
 	}
 	input, err := json.Marshal(req.Input)
 	if err != nil {
@@ -67,10 +67,10 @@ func (e *Engine) Cancel(ctx context.Context, id, actor string) error {
 	var after fleet.Operation
 	err := e.journal.UpdateAndFence(ctx, id, func(op fleet.Operation) (Change, error) {
 		if op.State.IsFinal() {
-			return Change{}, fleet.Errorf(fleet.Conflict, "operation %s is over already: %s", id, op.State)
+			return Change{}, fleet.Errorf(fleet.Conflict, "operation %s has already finished: %s", id, op.State)
 		}
 		if op.WaitingFor == waitingForCleanup {
-			return Change{}, fleet.Errorf(fleet.Conflict, "operation %s is being stopped already", id)
+			return Change{}, fleet.Errorf(fleet.Conflict, "operation %s is already stopping", id)
 		}
 		c := e.cancelChange(op, actor)
 		c.ApplyTo(&op)
@@ -134,7 +134,7 @@ func (e *Engine) RetryFrom(ctx context.Context, id, actor, step string, edits []
 		c := Change{
 			State: fleet.Pending, Step: &from, Error: new(string), Hint: new(string), Question: new(fleet.Question), Answer: new(string),
 			WaitingFor: new(string), Finished: new(time.Time), WaitUntil: new(time.Time),
-			Log:    []fleet.LogLine{{At: e.now(), Step: from, Level: "info", Text: "tried again by " + actor}},
+			Log:    []fleet.LogLine{{At: e.now(), Step: from, Level: "info", Text: "retried by " + actor}},
 			Values: saved,
 		}
 		reached := false
@@ -160,7 +160,7 @@ func (e *Engine) Answer(ctx context.Context, id, answer, actor string) error {
 	err := e.applyRequest(ctx, id, func(op fleet.Operation) (Change, error) {
 		asked = op
 		if op.State != fleet.Asking {
-			return Change{}, fleet.Errorf(fleet.Conflict, "operation %s asks nothing: it is %s", id, op.State)
+			return Change{}, fleet.Errorf(fleet.Conflict, "operation %s does not need input: it is %s", id, op.State)
 		}
 		resolved, err := op.Question.ResolveAnswer(answer)
 		if err != nil {
@@ -190,7 +190,7 @@ func (e *Engine) applyRequest(ctx context.Context, id string, change func(fleet.
 	return nil
 }
 
-var errNotWaiting = errors.New("operation does not wait")
+var errNotWaiting = errors.New("operation is not waiting")
 
 // Wake makes a waiting operation check at once, because something it waits for may have happened. It is only a hint. It does
 // nothing if the operation is not waiting, and is lost if the step is running on another replica; the wait's own interval covers

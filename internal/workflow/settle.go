@@ -24,7 +24,7 @@ func (e *Engine) Settle(ctx context.Context, asked fleet.Operation, s Settlement
 	var after fleet.Operation
 	err = e.applyRequest(ctx, asked.ID, func(op fleet.Operation) (Change, error) {
 		if op.State != fleet.Asking || op.Question.Text != asked.Question.Text {
-			return Change{}, fleet.Errorf(fleet.Conflict, "operation %s no longer asks that: it is %s", op.ID, op.State)
+			return Change{}, fleet.Errorf(fleet.Conflict, "operation %s is no longer at that prompt: it is %s", op.ID, op.State)
 		}
 		now := e.now()
 		c := Change{

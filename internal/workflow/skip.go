@@ -21,26 +21,26 @@ func (e *Engine) CheckSkip(op fleet.Operation) (SkipRule, error) {
 	skip, skippable := e.kinds[op.Kind].SkippableSteps[op.Step]
 	switch {
 	case op.Step == "":
-		return SkipRule{}, fleet.Errorf(fleet.Conflict, "operation %s has not begun: there is nothing to skip", op.ID)
+		return SkipRule{}, fleet.Errorf(fleet.Conflict, "operation %s has not started: there is nothing to skip", op.ID)
 	case op.State == fleet.Cancelled:
 		return SkipRule{}, fleet.Errorf(fleet.Conflict, "operation %s is cancelled: there is nothing to skip", op.ID).
 			WithHint("%s", fleet.Command("operation retry", op.ID))
 	case op.State == fleet.Succeeded:
-		return SkipRule{}, fleet.Errorf(fleet.Conflict, "operation %s is over already: %s", op.ID, op.State)
+		return SkipRule{}, fleet.Errorf(fleet.Conflict, "operation %s has already finished: %s", op.ID, op.State)
 	case op.WaitingFor == waitingForCleanup:
-		return SkipRule{}, fleet.Errorf(fleet.Conflict, "operation %s is being stopped: there is nothing to skip", op.ID).
-			WithHint("look again once it is over")
+		return SkipRule{}, fleet.Errorf(fleet.Conflict, "operation %s is stopping: there is nothing to skip", op.ID).
+			WithHint("check again after it has stopped")
 	case !skippable:
-		return SkipRule{}, fleet.Errorf(fleet.Refused, "step %q cannot be skipped: it keeps something safe, or what follows needs it", op.Step).
-			WithHint("repair what it waits for, or cancel the operation: %s", fleet.Command("operation cancel", op.ID))
+		return SkipRule{}, fleet.Errorf(fleet.Refused, "step %q cannot be skipped: it is a safeguard, or later steps depend on it", op.Step).
+			WithHint("fix what is blocking it, or cancel the operation: %s", fleet.Command("operation cancel", op.ID))
 	case st.State == fleet.Skipped:
-		return SkipRule{}, fleet.Errorf(fleet.Conflict, "step %q is being skipped already", op.Step)
+		return SkipRule{}, fleet.Errorf(fleet.Conflict, "step %q is already being skipped", op.Step)
 	case op.State == fleet.Asking:
-		return SkipRule{}, fleet.Errorf(fleet.Conflict, "operation %s asks a question", op.ID).
-			WithHint("answer it: %s", fleet.Command("operation approve", op.ID))
+		return SkipRule{}, fleet.Errorf(fleet.Conflict, "operation %s needs input", op.ID).
+			WithHint("answer the prompt: %s", fleet.Command("operation approve", op.ID))
 	case op.State != fleet.Failed && op.WaitingFor == "" && op.Error == "" && st.Attempts <= 1:
-		return SkipRule{}, fleet.Errorf(fleet.Conflict, "step %q has only begun", op.Step).
-			WithHint("it can be skipped once it waits, or failed")
+		return SkipRule{}, fleet.Errorf(fleet.Conflict, "step %q has just started", op.Step).
+			WithHint("you can skip it once it is waiting or has failed")
 	}
 
 	return skip, nil
@@ -54,7 +54,7 @@ func (e *Engine) SkipStep(ctx context.Context, id, step, actor string) error {
 		skip, err := e.CheckSkip(op)
 		finished := op.State == fleet.Succeeded || op.State == fleet.Cancelled
 		if !finished && op.Step != "" && op.Step != step {
-			err = fleet.Errorf(fleet.Conflict, "operation %s does not stand at step %q, but at %q", id, step, op.Step).
+			err = fleet.Errorf(fleet.Conflict, "operation %s is not at step %q, but at %q", id, step, op.Step).
 				WithHint("%s", fleet.Command("operation show", id))
 		}
 		if err != nil {

@@ -102,7 +102,7 @@ func (r *Run) advance(ctx context.Context, began time.Time) nextCheck {
 		if check, deferred := r.deferToNewerReplica(ctx); deferred {
 			return check
 		}
-		r.logf("error", "nobody knows how it goes on: %s", err)
+		r.logf("error", "cannot determine the next step: %s", err)
 	}
 	if r.stepState.FinalState != "" {
 		return r.runCleanup(ctx)
@@ -139,8 +139,8 @@ func (r *Run) advance(ctx context.Context, began time.Time) nextCheck {
 func (r *Run) resolveSteps() (steps []Step, current int, err error) {
 	kind, ok := r.engine.kinds[r.op.Kind]
 	if !ok { // a newer replica may know it
-		return nil, 0, Permanent(fleet.Errorf(fleet.Unavailable, "this version knows no operation %s", r.op.Kind).
-			WithCause(fleet.Cause{Code: fleet.CodeOldManager}).WithHint("update the manager on all replicas, then retry the operation"))
+		return nil, 0, Permanent(fleet.Errorf(fleet.Unavailable, "this version does not support operation %s", r.op.Kind).
+			WithCause(fleet.Cause{Code: fleet.CodeOldManager}).WithHint("upgrade all manager replicas, then retry the operation"))
 	}
 
 	err = r.recoverPanic("list the steps", func() error {
@@ -168,7 +168,7 @@ func (r *Run) resolveSteps() (steps []Step, current int, err error) {
 	if current < 0 {
 		return nil, 0, Permanent(fleet.Errorf(fleet.Unavailable, "this version of operation %s has no step %q", r.op.Kind, r.op.Step).
 			WithCause(fleet.Cause{Code: fleet.CodeOldManager}).
-			WithHint("update the manager on all replicas, then retry the operation, or start another one"))
+			WithHint("upgrade all manager replicas, then retry the operation or start a new one"))
 	}
 	return steps, current, nil
 }
@@ -188,7 +188,7 @@ func (r *Run) beginStep(ctx context.Context, steps []Step, i int) error {
 		return r.persist(ctx, c)
 	}
 	if r.takenOver && st.State == fleet.Running {
-		r.logf("warn", "step %q continues: the manager that ran it stopped without a message", st.Name)
+		r.logf("warn", "resuming step %q: the manager that ran it stopped unexpectedly", st.Name)
 	}
 	return r.persist(ctx, c.merge(r.enterStepChange(steps[i].Name, true)))
 }
@@ -239,7 +239,7 @@ func (r *Run) callWithTimeout(ctx context.Context, name string, do func(context.
 	defer cancel()
 	err := r.recoverPanic(name, func() error { return do(stepCtx, r) })
 	if err != nil && ctx.Err() == nil && errors.Is(err, context.DeadlineExceeded) && stepCtx.Err() != nil {
-		return fmt.Errorf("not done within %s: %w", fleet.FormatDuration(limit), err)
+		return fmt.Errorf("timed out after %s: %w", fleet.FormatDuration(limit), err)
 	}
 	return err
 }
@@ -252,8 +252,8 @@ func (r *Run) recoverPanic(name string, do func() error) (err error) {
 			return
 		}
 		panics.Report(r.engine.opts.Log.With("operation", r.op.ID, "kind", r.op.Kind, "step", name), "operation", p)
-		err = Permanent(fleet.Errorf(fleet.Internal, "a bug of the manager in %q", name).
-			WithCause(fleet.Cause{Code: fleet.CodeBug}).WithHint("its log has the details; please report it"))
+		err = Permanent(fleet.Errorf(fleet.Internal, "internal error in %q", name).
+			WithCause(fleet.Cause{Code: fleet.CodeBug}).WithHint("see the manager's log for details, and report this bug"))
 	}()
 	return do()
 }

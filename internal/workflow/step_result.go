@@ -142,7 +142,7 @@ func (r *Run) runCleanup(ctx context.Context) nextCheck {
 			}
 			return nextCheck{}
 		}
-		r.logf("error", "the clean-up failed: %s", err)
+		r.logf("error", "cleanup failed: %s", err)
 	}
 
 	now := r.engine.now()
@@ -161,7 +161,7 @@ func (r *Run) cleanupRetryChange(err error, state stepState) (Change, bool) {
 		return Change{}, false
 	}
 	if out.err != nil {
-		r.logf("warn", "the clean-up starts again: %s", out.err)
+		r.logf("warn", "retrying cleanup: %s", out.err)
 	}
 	out.stepState.FinalState = state.FinalState
 	reason := waitingForCleanup

@@ -39,7 +39,7 @@ func (r *Run) deferToNewerReplica(ctx context.Context) (nextCheck, bool) {
 	data, _ := json.Marshal(state) // cannot fail for this struct
 	c := Change{State: fleet.Waiting, WaitUntil: &now, Release: true, Values: map[string][]byte{StepStateKey: data}}
 	if r.stepState.FinalState == "" {
-		reason := "a replica of the manager that knows this operation"
+		reason := "a manager replica that supports this operation"
 		c.WaitingFor = &reason
 	}
 	if r.persist(ctx, c) != nil {

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: talos-manager
-description: Runs Talos Linux clusters on rented servers
+description: Provisions and manages Talos Linux clusters on Hetzner
 type: application
 version: 0.1.0
 home: https://github.com/talos-manager/talos-manager

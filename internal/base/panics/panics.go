@@ -19,7 +19,7 @@ const (
 )
 
 // ErrRecovered is the error of a call that panicked. It omits the panic's value, which may hold a secret.
-var ErrRecovered = errors.New("internal error: the manager's log has the details")
+var ErrRecovered = errors.New("internal error: see the manager's log for details")
 
 // component names the part of the manager that panicked. A Monitor recognizes reports by this type.
 type component string

@@ -118,15 +118,15 @@ func (p *Parser) walk(n, alias *yaml.Node, depth int) error {
 	case depth > p.limits.depth:
 		return p.tooDeep(line)
 	case p.AliasesExceeded():
-		return exceeded(line, "use fewer aliases of aliases", "aliases expand to more than %d MiB", p.limits.aliasBytes>>20)
+		return exceeded(line, "use fewer nested aliases", "aliases expand to more than %d MiB", p.limits.aliasBytes>>20)
 	case n.Kind == yaml.MappingNode && exceeds(len(n.Content)/2, p.limits.keys):
 		return exceeded(line, splitHint, "a mapping has more than %d keys", p.limits.keys)
 	case p.nodes > p.scaled(p.limits.nodes):
 		return p.tooManyNodes(line)
 	case exceeds(p.bytes, p.limits.bytes):
-		return exceeded(line, splitHint, "the values take more than %d MiB with their indentation", p.limits.bytes>>20)
+		return exceeded(line, splitHint, "the values exceed %d MiB, including indentation", p.limits.bytes>>20)
 	case repeatedKeys(n) > maxRepeatedKeys:
-		return exceeded(line, "set each key once, and put a line --- between documents", "more than %d keys are repeated", maxRepeatedKeys)
+		return exceeded(line, "set each key once, and separate documents with ---", "more than %d keys are repeated", maxRepeatedKeys)
 	}
 
 	for _, child := range n.Content {

@@ -13,8 +13,8 @@ import (
 )
 
 func (a *api) acceptRoutes(h huma.API) {
-	addRoute(a, h, "accept-running", "POST /servers/{ref}/accept", "Add the drift of a node's running config to its settings, as a patch", a.acceptHandler(false))
-	addRoute(a, h, "preview-accept-running", "POST /servers/{ref}/accept/preview", "Preview the patch that records the drift of a node's running config", a.acceptHandler(true))
+	addRoute(a, h, "accept-running", "POST /servers/{ref}/accept", "Save a node's config drift as a patch", a.acceptHandler(false))
+	addRoute(a, h, "preview-accept-running", "POST /servers/{ref}/accept/preview", "Preview the patch that would save a node's config drift", a.acceptHandler(true))
 }
 
 type acceptInput struct {

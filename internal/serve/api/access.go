@@ -13,10 +13,10 @@ import (
 
 // accessRoutes registers the routes that list and issue talosconfigs and kubeconfigs.
 func (a *api) accessRoutes(h huma.API) {
-	addRoute(a, h, "list-access", "GET /clusters/{ref}/access", "List who has a talosconfig or kubeconfig of a cluster", a.listAccess)
+	addRoute(a, h, "list-access", "GET /clusters/{ref}/access", "List the talosconfigs and kubeconfigs issued for a cluster", a.listAccess)
 	addRoute(a, h, "give-access", "POST /clusters/{ref}/access", "Issue a talosconfig or kubeconfig with the given roles", a.issueAccess)
-	addRoute(a, h, "issue-certificate", "POST /clusters/{ref}/certificates", "Sign a public key for 30 minutes, with the caller's rights in a cluster", a.issueCertificate)
-	addRoute(a, h, "list-remaining-access", "GET /remaining-access", "List the access to clusters that does not end with a person or token", a.listRemainingAccess)
+	addRoute(a, h, "issue-certificate", "POST /clusters/{ref}/certificates", "Issue a 30-minute certificate with the caller's permissions in a cluster", a.issueCertificate)
+	addRoute(a, h, "list-remaining-access", "GET /remaining-access", "List outstanding credentials that outlive a user or token", a.listRemainingAccess)
 }
 
 func (a *api) listAccess(ctx context.Context, in *ByRef) (*body[client.List[client.Access]], error) {
@@ -61,7 +61,7 @@ func (a *api) issueCertificate(ctx context.Context, in *struct {
 
 func (a *api) listRemainingAccess(ctx context.Context, in *struct {
 	Cluster string `query:"cluster" doc:"name or id"`
-	Person  string `query:"person" doc:"name; also of a person who was removed"`
+	Person  string `query:"person" doc:"user name; removed users included"`
 },
 ) (*body[client.List[client.RemainingAccess]], error) {
 	all, err := a.Manager.RemainingAccess(ctx, client.RemainingAccessFilter{Cluster: in.Cluster, Person: in.Person})

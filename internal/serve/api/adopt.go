@@ -13,7 +13,7 @@ import (
 
 // adoptRoutes registers the routes that show a cluster and take over an existing one.
 func (a *api) adoptRoutes(h huma.API) {
-	addRoute(a, h, "adopt-nodes", "POST /clusters/{ref}/adopt", "Take over an existing cluster, or its nodes", a.adoptNodes)
+	addRoute(a, h, "adopt-nodes", "POST /clusters/{ref}/adopt", "Adopt an existing cluster or its nodes", a.adoptNodes)
 	addRoute(a, h, "show-cluster", "GET /clusters/{ref}", "Show a cluster", a.showCluster)
 }
 
@@ -29,11 +29,11 @@ func (a *api) adoptNodes(ctx context.Context, in *struct {
 		return nil, err
 	}
 	if !wholeCluster && (b.DryRun || b.Yes || len(b.Nodes) > 0) {
-		return nil, fleet.Errorf(fleet.Invalid, "nodes, dryRun and yes are for a cluster that is not here yet").WithHint("give its talosconfig, too")
+		return nil, fleet.Errorf(fleet.Invalid, "nodes, dryRun and yes apply only to an unmanaged cluster").WithHint("also pass its talosconfig")
 	}
 	if wholeCluster && (b.LeaveSettings || len(b.Servers) > 0) {
-		return nil, fleet.Errorf(fleet.Invalid, "servers and leaveSettings are for nodes of a cluster that is here already").
-			WithHint("leave them out: a cluster that is taken over by its talosconfig comes whole, with the settings of its nodes")
+		return nil, fleet.Errorf(fleet.Invalid, "servers and leaveSettings apply only to a cluster that is already managed").
+			WithHint("omit them: adopting by talosconfig includes all nodes and their machine configs")
 	}
 	var result adopt.Result
 	if wholeCluster {

@@ -70,7 +70,7 @@ type api struct {
 
 func humaConfig(version string) huma.Config {
 	c := huma.DefaultConfig("Talos Manager", version)
-	c.Info.Description = "Turns rented Hetzner servers into healthy Talos Linux clusters. Paths accept the id or the name of a record."
+	c.Info.Description = "Provisions and manages Talos Linux clusters on Hetzner. Paths accept the id or the name of a record."
 	c.Info.License = &huma.License{Name: "Apache-2.0", Identifier: "Apache-2.0"}
 	c.OpenAPIPath, c.DocsPath, c.SchemasPath = "", "", ""
 	c.CreateHooks = nil // no $schema in responses
@@ -79,7 +79,7 @@ func humaConfig(version string) huma.Config {
 	c.Transformers = []huma.Transformer{transformHumaErrors}
 	c.Components.SecuritySchemes = map[string]*huma.SecurityScheme{
 		"token":    {Type: "http", Scheme: "bearer", Description: "API token: talos-manager token create"},
-		"password": {Type: "http", Scheme: "basic", Description: "any user name, and the password of the web page"},
+		"password": {Type: "http", Scheme: "basic", Description: "any user name, with the console password"},
 	}
 	c.Security = []map[string][]string{{"token": {}}, {"password": {}}}
 	return c

@@ -12,9 +12,9 @@ import (
 )
 
 func (a *api) approvalRoutes(h huma.API) {
-	addRoute(a, h, "show-approval", "GET /clusters/{ref}/approval", "Show whether a cluster requires a second person's yes", a.showApproval)
-	addRoute(a, h, "set-approval", "PUT /clusters/{ref}/approval", "Set whether a cluster requires a second person's yes", a.setApproval)
-	addRoute(a, h, "continue-alone", "POST /operations/{id}/alone", "Go on without a second person, and tell all others why", a.continueAlone)
+	addRoute(a, h, "show-approval", "GET /clusters/{ref}/approval", "Show whether a cluster requires approvals", a.showApproval)
+	addRoute(a, h, "set-approval", "PUT /clusters/{ref}/approval", "Enable or disable approvals for a cluster", a.setApproval)
+	addRoute(a, h, "continue-alone", "POST /operations/{id}/alone", "Override an approval (break-glass) and notify other users", a.continueAlone)
 }
 
 func (a *api) showApproval(ctx context.Context, in *ByRef) (*body[client.Approval], error) {

@@ -15,7 +15,7 @@ func (a *api) auditRoutes(h huma.API) {
 	addRoute(a, h, "export-audit", "GET /audit/export", "Export the audit log as JSON lines, oldest first", a.exportAudit, func(o *huma.Operation) {
 		o.Responses["200"] = &huma.Response{Description: "OK", Content: map[string]*huma.MediaType{"application/x-ndjson": {Schema: &huma.Schema{Type: "string"}}}}
 	})
-	addRoute(a, h, "show-audit-entry", "GET /audit/{seq}", "Show an entry of the audit log, with the patches that it changed", a.showAuditEntry)
+	addRoute(a, h, "show-audit-entry", "GET /audit/{seq}", "Show an audit log entry with its patch changes", a.showAuditEntry)
 }
 
 func (a *api) listAudit(ctx context.Context, in *struct {

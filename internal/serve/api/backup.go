@@ -12,10 +12,10 @@ import (
 )
 
 func (a *api) backupRoutes(h huma.API) {
-	addRoute(a, h, "show-backup-plan", "GET /clusters/{ref}/backup-plan", "Show the backup plan of a cluster", a.showBackupPlan)
-	addRoute(a, h, "set-backup-plan", "PUT /clusters/{ref}/backup-plan", "Set the backup plan of a cluster, after a test write to its destination", a.setBackupPlan)
-	addRoute(a, h, "list-backups", "GET /clusters/{ref}/backups", "List the backups of a cluster, the newest first", a.listBackups)
-	addRoute(a, h, "list-drills", "GET /clusters/{ref}/drills", "List the drills with backups of a cluster, the newest first", a.listDrills)
+	addRoute(a, h, "show-backup-plan", "GET /clusters/{ref}/backup-plan", "Show the backup schedule of a cluster", a.showBackupPlan)
+	addRoute(a, h, "set-backup-plan", "PUT /clusters/{ref}/backup-plan", "Set the backup schedule of a cluster, after a test write to its destination", a.setBackupPlan)
+	addRoute(a, h, "list-backups", "GET /clusters/{ref}/backups", "List the backups of a cluster, newest first", a.listBackups)
+	addRoute(a, h, "list-drills", "GET /clusters/{ref}/drills", "List the restore tests of a cluster, newest first", a.listDrills)
 	addRoute(a, h, "note-drill", "POST /clusters/{ref}/backups/{id}/drills", "Record the result of a restore test", a.recordDrill)
 	addRoute(a, h, "get-backup", "GET /clusters/{ref}/backups/{id}", "Download a backup, which only its recipient can decrypt", a.downloadBackup, func(o *huma.Operation) {
 		o.Responses["200"] = &huma.Response{Description: "OK", Content: map[string]*huma.MediaType{"application/octet-stream": {Schema: &huma.Schema{Type: "string", Format: "binary"}}}}

@@ -31,7 +31,7 @@ func (a *api) finishCommandLogin(w http.ResponseWriter, r *http.Request) {
 
 func (a *api) exchangeCode(r *http.Request) (status int, _ loginAnswer) {
 	if err := r.ParseForm(); err != nil {
-		return http.StatusBadRequest, loginAnswer{Error: "invalid_request", Description: "the body is not a form of at most 4 KiB"}
+		return http.StatusBadRequest, loginAnswer{Error: "invalid_request", Description: "the body must be a form of at most 4 KiB"}
 	}
 	if r.PostForm.Get("grant_type") != "authorization_code" {
 		return http.StatusBadRequest, loginAnswer{Error: "unsupported_grant_type"}
@@ -43,7 +43,7 @@ func (a *api) exchangeCode(r *http.Request) (status int, _ loginAnswer) {
 	}
 	if status := httpd.StatusForKind(fleet.KindOf(err)); status >= http.StatusInternalServerError {
 		a.Log.Error("login of a command", "error", err)
-		return status, loginAnswer{Error: "server_error", Description: "the manager could not finish the login; its log says why"}
+		return status, loginAnswer{Error: "server_error", Description: "the manager could not complete the login; see its log"}
 	}
 	return http.StatusBadRequest, loginAnswer{Error: "invalid_grant", Description: err.Error()}
 }

@@ -161,7 +161,7 @@ func noRouteHandler(routes *http.ServeMux) http.HandlerFunc {
 		w.Header().Set("Allow", strings.Join(allowed, ", "))
 		writeErrorBody(w, client.Error{
 			Status: http.StatusMethodNotAllowed, Kind: client.Invalid,
-			Message: fmt.Sprintf("%s cannot be done to %s", r.Method, r.URL.Path), Hint: "it takes " + strings.Join(allowed, ", "),
+			Message: fmt.Sprintf("method %s is not allowed for %s", r.Method, r.URL.Path), Hint: "use " + strings.Join(allowed, ", "),
 		})
 	}
 }

@@ -13,10 +13,10 @@ import (
 
 func (a *api) etcdRoutes(h huma.API) {
 	addRoute(a, h, "show-etcd", "GET /clusters/{ref}/etcd", "Show the status of every etcd member of a cluster", a.showEtcd)
-	addRoute(a, h, "forfeit-etcd", "POST /clusters/{ref}/etcd/forfeit", "Move the etcd leadership of a cluster to another member", a.forfeitEtcdLeadership)
+	addRoute(a, h, "forfeit-etcd", "POST /clusters/{ref}/etcd/forfeit", "Transfer etcd leadership to another member", a.forfeitEtcdLeadership)
 	addRoute(a, h, "disarm-etcd", "POST /clusters/{ref}/etcd/disarm", "Clear the etcd alarms of a cluster", a.disarmEtcdAlarms)
 	a.snapshotRoutes(h)
-	addRoute(a, h, "remove-etcd-member", "POST /clusters/{ref}/etcd/remove", "Remove a dead member from the etcd of a cluster", a.removeEtcdMember)
+	addRoute(a, h, "remove-etcd-member", "POST /clusters/{ref}/etcd/remove", "Remove a failed etcd member", a.removeEtcdMember)
 }
 
 type etcdMemberInput struct {

@@ -23,7 +23,7 @@ func (a *api) listEvents(ctx context.Context, in *client.EventFilter) (*body[cli
 	}
 	all, err := a.store.Events(ctx, f)
 	if err == nil && len(all) == 0 && in.Subject != "" && !slices.Contains(fleet.EventSubjects, in.Subject) {
-		err = fleet.Errorf(fleet.Invalid, "no event is about a %q", in.Subject).WithHint("choose one of %s", strings.Join(fleet.EventSubjects, ", "))
+		err = fleet.Errorf(fleet.Invalid, "unknown event subject %q", in.Subject).WithHint("choose one of %s", strings.Join(fleet.EventSubjects, ", "))
 	}
 	return respond(toList(all, func(e fleet.Event) client.AuditEvent {
 		return client.AuditEvent{ID: e.ID, At: e.At, Actor: e.Actor, Verb: e.Verb, Subject: e.Subject, Target: e.TargetID, Text: e.Text}
@@ -45,7 +45,7 @@ func (a *api) resolveEventTarget(ctx context.Context, subject, ref string) (stri
 	}
 
 	var ids, subjects []string
-	hint := "give the name of a server, cluster or account, or the id of anything else"
+	hint := "specify a server, cluster or account by name, or anything else by id"
 	for _, candidate := range []struct {
 		subject string
 		find    func(context.Context, string) (string, error)
@@ -72,11 +72,11 @@ func (a *api) resolveEventTarget(ctx context.Context, subject, ref string) (stri
 		}
 		known, err := a.store.Events(ctx, store.EventFilter{TargetID: ref, Limit: 1})
 		if err == nil && len(known) == 0 {
-			err = fleet.Errorf(fleet.NotFound, "there are no events about %q", ref).WithHint("%s", hint)
+			err = fleet.Errorf(fleet.NotFound, "no events found for %q", ref).WithHint("%s", hint)
 		}
 		return ref, err
 	case 1:
 		return ids[0], nil
 	}
-	return "", fleet.Errorf(fleet.Invalid, "%q is the name of a %s", ref, strings.Join(subjects, " and of a ")).WithHint("say which: --subject %s", subjects[0])
+	return "", fleet.Errorf(fleet.Invalid, "%q is ambiguous: it matches the subjects %s", ref, strings.Join(subjects, " and ")).WithHint("specify one: --subject %s", subjects[0])
 }

@@ -18,13 +18,13 @@ import (
 
 // extensionRoutes registers the routes for own extensions. Operations install and remove them.
 func (a *api) extensionRoutes(h huma.API) {
-	addRoute(a, h, "list-own-extensions", "GET /extensions", "List your own extensions, and where each is used", a.listOwnExtensions)
-	addRoute(a, h, "add-extension", "POST /extensions", "Upload an extension of your own", a.addExtension, statusCreated, func(o *huma.Operation) {
-		o.Description = fmt.Sprintf("The body is a tar, tar.gz or zip of the extension's folder: at most %d GiB and %d files when unpacked. "+
-			"No node changes. An extension that nothing uses is deleted after %s.", extension.MaxSize>>30, extension.MaxFiles, fleet.FormatDuration(store.ExtensionRetention))
+	addRoute(a, h, "list-own-extensions", "GET /extensions", "List custom extensions and where they are used", a.listOwnExtensions)
+	addRoute(a, h, "add-extension", "POST /extensions", "Upload a custom extension", a.addExtension, statusCreated, func(o *huma.Operation) {
+		o.Description = fmt.Sprintf("The body is a tar, tar.gz or zip of the extension directory: at most %d GiB and %d files when unpacked. "+
+			"Nodes are not changed. Unused extensions are deleted after %s.", extension.MaxSize>>30, extension.MaxFiles, fleet.FormatDuration(store.ExtensionRetention))
 		o.RequestBody = &huma.RequestBody{Required: true, Content: binaryContent()}
 	})
-	addRoute(a, h, "show-own-extension", "GET /extensions/{ref}", "Show an extension of your own", a.showOwnExtension)
+	addRoute(a, h, "show-own-extension", "GET /extensions/{ref}", "Show a custom extension", a.showOwnExtension)
 }
 
 // archiveInput is a request whose body is streamed.
@@ -62,7 +62,7 @@ func (a *api) listOwnExtensions(ctx context.Context, _ *empty) (*body[client.Lis
 }
 
 type ShowExtensionInput struct {
-	Ref string `path:"ref" doc:"id or digest; a name means its newest upload"`
+	Ref string `path:"ref" doc:"id or digest; a name selects its latest upload"`
 }
 
 func (a *api) showOwnExtension(ctx context.Context, in *ShowExtensionInput) (*body[client.OwnExtension], error) {

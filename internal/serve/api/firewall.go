@@ -11,10 +11,10 @@ import (
 )
 
 func (a *api) firewallRoutes(h huma.API) {
-	addRoute(a, h, "show-firewall", "GET /clusters/{ref}/firewall", "Show which ports of a cluster are open to whom", a.showFirewall)
-	addRoute(a, h, "set-firewall", "PUT /clusters/{ref}/firewall", "Replace the settings of a cluster's firewall, and put them into effect", a.setFirewall, statusAccepted)
-	addRoute(a, h, "preview-firewall", "POST /clusters/{ref}/firewall/preview", "Show what settings of a firewall would open and close", a.previewFirewall)
-	addRoute(a, h, "check-firewall", "POST /clusters/{ref}/firewall/check", "Try the ports of a cluster's nodes, and the paths between them", a.checkFirewall)
+	addRoute(a, h, "show-firewall", "GET /clusters/{ref}/firewall", "Show the firewall rules of a cluster", a.showFirewall)
+	addRoute(a, h, "set-firewall", "PUT /clusters/{ref}/firewall", "Replace and apply a cluster's firewall settings", a.setFirewall, statusAccepted)
+	addRoute(a, h, "preview-firewall", "POST /clusters/{ref}/firewall/preview", "Preview a firewall change", a.previewFirewall)
+	addRoute(a, h, "check-firewall", "POST /clusters/{ref}/firewall/check", "Test node ports and node-to-node connectivity", a.checkFirewall)
 }
 
 type firewallRequest struct {

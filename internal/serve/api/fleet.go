@@ -13,15 +13,15 @@ import (
 )
 
 func (a *api) fleetRoutes(h huma.API) {
-	addRoute(a, h, "export-fleet", "POST /fleet/export", "Export the fleet as files", a.exportFleet)
-	addRoute(a, h, "plan-fleet", "POST /fleet/plan", "Show what applying files would change", a.planFiles, acceptFleetFiles)
-	addRoute(a, h, "apply-fleet", "POST /fleet/apply", "Save all that files define, or nothing", a.applyFiles, acceptFleetFiles)
-	addRoute(a, h, "show-fleet-schema", "GET /fleet/schema", "Show the JSON schema of the fleet's files", showFleetSchema, jsonSchemaResponse)
+	addRoute(a, h, "export-fleet", "POST /fleet/export", "Export the fleet as declarative configuration", a.exportFleet)
+	addRoute(a, h, "plan-fleet", "POST /fleet/plan", "Preview the changes of a declarative configuration", a.planFiles, acceptFleetFiles)
+	addRoute(a, h, "apply-fleet", "POST /fleet/apply", "Apply a declarative configuration atomically", a.applyFiles, acceptFleetFiles)
+	addRoute(a, h, "show-fleet-schema", "GET /fleet/schema", "Show the JSON schema for declarative configuration", showFleetSchema, jsonSchemaResponse)
 }
 
 func acceptFleetFiles(o *huma.Operation) {
 	o.MaxBodyBytes = 2 * client.MaxFleetBytes // JSON escapes line ends and quotes
-	o.Description = fmt.Sprintf("The files may have %d MiB in all, and the request %d MiB as JSON.", client.MaxFleetBytes>>20, o.MaxBodyBytes>>20)
+	o.Description = fmt.Sprintf("The files are limited to %d MiB in total, and the JSON request to %d MiB.", client.MaxFleetBytes>>20, o.MaxBodyBytes>>20)
 }
 
 const jsonSchemaType = "application/schema+json"

@@ -25,12 +25,12 @@ func operationStreamResponse(h huma.API) func(*huma.Operation) {
 	data := func(name string, t reflect.Type) *huma.Schema {
 		return &huma.Schema{Type: "object", Title: "Event " + name, Required: []string{"event", "data"}, Properties: map[string]*huma.Schema{
 			"event": {Type: "string", Enum: []any{name}},
-			"id":    {Type: "integer", Description: "number of the last line of the log that was sent: Last-Event-ID resumes after it"},
+			"id":    {Type: "integer", Description: "sequence number of the last log line sent; Last-Event-ID resumes after it"},
 			"data":  schemas.Schema(t, true, ""),
 		}}
 	}
 	return func(o *huma.Operation) {
-		o.Description = "Server-sent events: log for each line of the log, state for each change of the operation. The last one is a final state."
+		o.Description = "Server-sent events: log for each log line, state for each state change. The last event is a final state."
 		o.Responses["200"] = &huma.Response{Description: "OK", Content: map[string]*huma.MediaType{"text/event-stream": {Schema: &huma.Schema{
 			Type: "array", Items: &huma.Schema{OneOf: []*huma.Schema{data("log", reflect.TypeFor[client.LogLine]()), data("state", reflect.TypeFor[client.Operation]())}},
 		}}}}

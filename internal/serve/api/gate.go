@@ -13,7 +13,7 @@ import (
 )
 
 func (a *api) gateRoutes(h huma.API) {
-	addRoute(a, h, "list-gates", "GET /clusters/{ref}/gates", "List the gates that a roll-out checks between nodes", a.listGates)
+	addRoute(a, h, "list-gates", "GET /clusters/{ref}/gates", "List the gates that a rollout checks between nodes", a.listGates)
 	addRoute(a, h, "set-gate", "PUT /clusters/{ref}/gates/{name}", "Create or replace a gate of a cluster", a.setGate)
 	addRoute(a, h, "remove-gate", "DELETE /clusters/{ref}/gates/{name}", "Remove a gate", a.removeGate)
 	addRoute(a, h, "test-gates", "POST /clusters/{ref}/gates/test", "Evaluate the gates of a cluster now", a.testGates)

@@ -15,8 +15,8 @@ import (
 func (a *api) installRoutes(h huma.API) {
 	addRoute(a, h, "install-server", "POST /servers/{ref}/install", "Install Talos on a server, as a node of its cluster", a.installServer, statusAccepted)
 	addRoute(a, h, "install-servers", "POST /servers/install", "Install Talos on several servers", a.installServers, statusAccepted)
-	addRoute(a, h, "preview-install", "POST /servers/{ref}/install/preview", "Show what an install of a server would do", a.previewInstall)
-	addRoute(a, h, "plan-installs", "POST /servers/install-plan", "Show how long installs would take, and what each server waits for", a.planInstalls)
+	addRoute(a, h, "preview-install", "POST /servers/{ref}/install/preview", "Preview the install of a server", a.previewInstall)
+	addRoute(a, h, "plan-installs", "POST /servers/install-plan", "Estimate install durations and waits", a.planInstalls)
 }
 
 type installInput struct {

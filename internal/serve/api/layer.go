@@ -20,14 +20,14 @@ func (a *api) layerRoutes(h huma.API) {
 	addRoute(a, h, "update-layer", "PUT "+layer, "Replace the contents of a layer", a.updateLayer)
 	addRoute(a, h, "add-patch", "POST "+layer+"/patches", "Add a patch to a layer", a.addPatch, statusCreated)
 	addRoute(a, h, "change-patch", "PATCH "+layer+"/patches/{name}", "Change, move, enable or disable a patch of a layer", a.changePatch)
-	addRoute(a, h, "remove-patch", "POST "+layer+"/patches/{name}/remove", "Remove a patch of a layer", a.removePatch)
+	addRoute(a, h, "remove-patch", "POST "+layer+"/patches/{name}/remove", "Remove a patch from a layer", a.removePatch)
 	addRoute(a, h, "set-variable", "PUT "+layer+"/variables/{name}", "Set a variable of a layer", a.setVariable)
-	addRoute(a, h, "unset-variable", "POST "+layer+"/variables/{name}/remove", "Remove a variable of a layer", a.unsetVariable)
+	addRoute(a, h, "unset-variable", "POST "+layer+"/variables/{name}/remove", "Remove a variable from a layer", a.unsetVariable)
 	addRoute(a, h, "list-layer-revisions", "GET "+layer+"/revisions", "List the revisions of a layer, newest first", a.listLayerRevisions)
 	addRoute(a, h, "show-layer-revision", "GET "+layer+"/revisions/{revision}", "Show a revision of a layer", a.showLayerRevision, withDescription(secretsDescription))
-	addRoute(a, h, "diff-layer", "GET "+layer+"/diff", "Show the difference between two revisions of a layer", a.diffLayer)
-	addRoute(a, h, "blame-layer", "GET "+layer+"/blame", "Show who wrote each line of the patches of a layer", a.blameLayer)
-	addRoute(a, h, "revert-layer", "POST "+layer+"/revert", "Publish an old revision of a layer again", a.revertLayer)
+	addRoute(a, h, "diff-layer", "GET "+layer+"/diff", "Compare two revisions of a layer", a.diffLayer)
+	addRoute(a, h, "blame-layer", "GET "+layer+"/blame", "Show who wrote each line of a layer's patches", a.blameLayer)
+	addRoute(a, h, "revert-layer", "POST "+layer+"/revert", "Revert a layer to an earlier revision", a.revertLayer)
 	addRoute(a, h, "publish-layer", "POST "+layer+"/publish", "Publish the draft of a layer", a.publishLayer)
 	addRoute(a, h, "discard-layer", "POST "+layer+"/discard", "Discard the draft of a layer", a.discardLayer)
 }
@@ -58,7 +58,7 @@ type Secrets struct {
 	Secrets bool `query:"secrets" doc:"include secrets instead of [secret]; this is recorded in the events"`
 }
 
-const secretsDescription = "Patches and variables show [secret] in place of secrets, and hidden is then true. If you save a text exactly as it was shown, it keeps its secrets. A changed text with [secret] in it is refused: to change it, request it with its secrets, which is recorded in the events."
+const secretsDescription = "Secrets in patches and variables are shown as [secret], and hidden is then true. Saving the text unchanged keeps its secrets. Edited text that contains [secret] is rejected: to edit it, request it with secrets, which is recorded in the events."
 
 func (a *api) showLayer(ctx context.Context, in *struct {
 	client.LayerRef
@@ -142,14 +142,14 @@ func (a *api) changePatch(ctx context.Context, in *struct {
 	changes := c.Name != nil || c.Text != nil || c.Role != nil || c.Architecture != nil || c.Provider != nil || c.Off != nil
 	if c.Place != nil {
 		if changes {
-			return nil, fleet.Errorf(fleet.Invalid, "patch %s: a move and a change are two changes", in.Name).WithHint("move it first, then change it")
+			return nil, fleet.Errorf(fleet.Invalid, "patch %s: cannot move and change it in one request", in.Name).WithHint("move it first, then change it")
 		}
 		_, err := a.Manager.MovePatch(ctx, actor, fromLayerRef(in.LayerRef), in.Name, *c.Place, opts)
 		return a.layerAfterSave(ctx, in.LayerRef, err)
 	}
 
 	if !changes {
-		return nil, fleet.Errorf(fleet.Invalid, "patch %s: nothing to change is given", in.Name).WithHint("give a name, text, role, architecture, provider, off or place")
+		return nil, fleet.Errorf(fleet.Invalid, "patch %s: no changes specified", in.Name).WithHint("set name, text, role, architecture, provider, off or place")
 	}
 	_, err := a.Manager.UpdatePatch(ctx, actor, fromLayerRef(in.LayerRef), in.Name, func(p *fleet.Patch) {
 		setIfNotNil(&p.Name, c.Name)

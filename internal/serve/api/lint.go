@@ -17,12 +17,12 @@ import (
 
 // lintRoutes registers the routes that check, rewrite and complete patch texts.
 func (a *api) lintRoutes(h huma.API) {
-	addRoute(a, h, "lint", "POST /lint", "Check a text for a Talos version", a.lint)
-	addRoute(a, h, "lint-cluster", "GET /clusters/{ref}/lint", "Check the patches of a cluster for another Talos version", a.lintCluster)
-	addRoute(a, h, "modernise", "POST /modernise", "Update a text for a Talos version", a.modernise, withDescription(
-		"The answer has the texts as you sent them, with their secrets. Nothing is stored."))
-	addRoute(a, h, "modernise-patch", "POST /layers/{scope}/{owner}/patches/{name}/modernise", "Update a patch of a layer for a Talos version", a.modernisePatch, withDescription(
-		"It is refused if there is no proof that nodes do the same with the result. You can then save it as a draft. The answer has no secrets."))
+	addRoute(a, h, "lint", "POST /lint", "Lint a patch or machine config for a Talos version", a.lint)
+	addRoute(a, h, "lint-cluster", "GET /clusters/{ref}/lint", "Lint a cluster's patches for another Talos version", a.lintCluster)
+	addRoute(a, h, "modernise", "POST /modernise", "Migrate a patch to a Talos version", a.modernise, withDescription(
+		"The response includes any secrets that you sent. Nothing is stored."))
+	addRoute(a, h, "modernise-patch", "POST /layers/{scope}/{owner}/patches/{name}/modernise", "Migrate a saved patch to a Talos version", a.modernisePatch, withDescription(
+		"Rejected unless the result is proven equivalent; you can still save it as a draft. The response contains no secrets."))
 	addRoute(a, h, "complete", "POST /schema/complete", "List the completions at a position in a text", a.listCompletions)
 	addRoute(a, h, "hover", "POST /schema/hover", "Describe the field at a position in a text", a.hover)
 }

@@ -26,7 +26,7 @@ func (a *api) nodeRoutes(h huma.API) {
 	addRoute(a, h, "collect-support", "GET /support", "Download a support bundle for nodes, as a ZIP file without secrets", a.downloadSupportBundle, func(o *huma.Operation) {
 		o.Responses["200"] = &huma.Response{Description: "OK", Content: map[string]*huma.MediaType{"application/zip": {Schema: &huma.Schema{Type: "string", Format: "binary"}}}}
 	})
-	addRoute(a, h, "change-node-service", "POST /nodes/{ref}/services/{id}/{do}", "Start, stop or restart a service of a node", a.controlService)
+	addRoute(a, h, "change-node-service", "POST /nodes/{ref}/services/{id}/{do}", "Start, stop or restart a service on a node", a.controlService)
 }
 
 func nodeLogStreamResponse(o *huma.Operation) {
@@ -78,7 +78,7 @@ func (a *api) controlService(ctx context.Context, in *struct {
 }
 
 func (a *api) downloadSupportBundle(ctx context.Context, in *struct {
-	Node []string `query:"node" required:"true" doc:"servers, separated by commas"`
+	Node []string `query:"node" required:"true" doc:"servers, comma-separated"`
 },
 ) (*huma.StreamResponse, error) {
 	var all []fleet.Server
@@ -123,7 +123,7 @@ func (a *api) readNodeFile(ctx context.Context, in *struct {
 func (a *api) streamNodeLog(ctx context.Context, in *struct {
 	ByRef
 	Source string `query:"source" required:"true" doc:"kernel, events, a service, or the id of a container"`
-	Last   int32  `query:"last" minimum:"-1" doc:"how many lines; 0: 100, -1: all"`
+	Last   int32  `query:"last" minimum:"-1" doc:"number of lines; 0: 100, -1: all"`
 	Follow bool   `query:"follow" doc:"keep streaming new lines"`
 },
 ) (*huma.StreamResponse, error) {

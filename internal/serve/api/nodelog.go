@@ -20,8 +20,8 @@ import (
 )
 
 func (a *api) logRoutes(h huma.API) {
-	addRoute(a, h, "search-logs", "GET /logs", "Find lines that nodes have logged", a.searchLogs)
-	addRoute(a, h, "follow-logs", "GET /logs/follow", "Follow what nodes log", a.followLogs, logStreamResponse(h))
+	addRoute(a, h, "search-logs", "GET /logs", "Search node logs", a.searchLogs)
+	addRoute(a, h, "follow-logs", "GET /logs/follow", "Follow node logs", a.followLogs, logStreamResponse(h))
 	addRoute(a, h, "show-log-status", "GET /logs/status", "Show statistics of received and lost node logs", a.showLogStatus)
 }
 
@@ -42,7 +42,7 @@ func logStreamResponse(h huma.API) func(*huma.Operation) {
 // newLogQuery converts a filter, resolving server names to IDs. Senders that are not servers keep their names.
 func (a *api) newLogQuery(ctx context.Context, in *client.NodeLogFilter) (q logs.Query, err error) {
 	if a.Logs == nil {
-		return q, fleet.Errorf(fleet.Conflict, "this manager receives no logs of nodes").WithHint("start it with the setting node-logs-listen (NODE_LOGS_LISTEN), like :5044")
+		return q, fleet.Errorf(fleet.Conflict, "node log collection is disabled").WithHint("start the manager with node-logs-listen (NODE_LOGS_LISTEN), like :5044")
 	}
 	q = logs.Query{
 		Filter: logs.Filter{Services: in.Services, Since: in.Since, Until: in.Until, Text: in.Text, Regexp: in.Regexp, Level: in.Level},
@@ -183,7 +183,7 @@ func (s *lineFollower) checkStillAllowed(ctx context.Context, visible logs.Visib
 	ids, err := s.store.ServerIDs(ctx, store.ServerFilter{IncludeMissing: true})
 	isNew := func(id string) bool { _, ok := visible[id]; return !ok }
 	if err == nil && (len(ids) != len(visible) || slices.ContainsFunc(ids, isNew)) {
-		return fleet.Errorf(fleet.Conflict, "the servers of the clusters have changed")
+		return fleet.Errorf(fleet.Conflict, "cluster membership has changed")
 	}
 	return err
 }

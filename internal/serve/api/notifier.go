@@ -11,11 +11,11 @@ import (
 )
 
 func (a *api) notifierRoutes(h huma.API) {
-	addRoute(a, h, "list-notifiers", "GET /notifiers", "List the notifiers", a.listNotifiers)
-	addRoute(a, h, "add-notifier", "POST /notifiers", "Send a test message, and add the notifier if it is delivered", a.addNotifier, statusCreated)
-	addRoute(a, h, "update-notifier", "PATCH /notifiers/{ref}", "Change a notifier; a new address must accept a test message", a.updateNotifier)
-	addRoute(a, h, "test-notifier", "POST /notifiers/{ref}/test", "Send a test message to a notifier", a.testNotifier)
-	addRoute(a, h, "remove-notifier", "DELETE /notifiers/{ref}", "Remove a notifier", a.removeNotifier)
+	addRoute(a, h, "list-notifiers", "GET /notifiers", "List alert channels", a.listNotifiers)
+	addRoute(a, h, "add-notifier", "POST /notifiers", "Add an alert channel, if a test message is delivered", a.addNotifier, statusCreated)
+	addRoute(a, h, "update-notifier", "PATCH /notifiers/{ref}", "Update an alert channel; a new address must accept a test message", a.updateNotifier)
+	addRoute(a, h, "test-notifier", "POST /notifiers/{ref}/test", "Send a test message to an alert channel", a.testNotifier)
+	addRoute(a, h, "remove-notifier", "DELETE /notifiers/{ref}", "Remove an alert channel", a.removeNotifier)
 }
 
 func toNotifier(n fleet.Notifier) client.Notifier {

@@ -36,7 +36,7 @@ func (a *api) listOperations(ctx context.Context, in *client.OperationFilter) (*
 		return nil, err
 	}
 	if len(all) == 0 && in.Kind != "" && !slices.Contains(verb.Kinds(), in.Kind) { // a later release may have stored other kinds
-		return nil, fleet.Errorf(fleet.Invalid, "there is no operation of kind %q", in.Kind).WithHint("choose one of %s", strings.Join(verb.Kinds(), ", "))
+		return nil, fleet.Errorf(fleet.Invalid, "unknown operation kind %q", in.Kind).WithHint("choose one of %s", strings.Join(verb.Kinds(), ", "))
 	}
 	n, err := a.loadOperationNames(ctx, all...)
 	return respond(toList(all, func(o fleet.Operation) client.Operation { return toOperation(o, n) }), err)

@@ -63,7 +63,7 @@ type verbInput struct {
 
 type rolloutInput struct {
 	ByRef
-	Previewed   bool     `query:"previewed" doc:"the user has confirmed a preview: ask before skipping any node that it did not name"`
+	Previewed   bool     `query:"previewed" doc:"the user confirmed a preview: prompt before skipping any node that it did not list"`
 	Unreachable []string `query:"unreachable,explode" doc:"the unreachable nodes of that preview"`
 	Body        *map[string]any
 }

@@ -13,11 +13,11 @@ import (
 )
 
 func (a *api) orderRoutes(h huma.API) {
-	addRoute(a, h, "list-server-types", "GET /server-types", "List the types of Cloud servers, with today's prices", a.listServerTypes)
-	addRoute(a, h, "quote-servers", "POST /orders/quote", "Show which Cloud servers a request would create, and their monthly sum", a.quoteServers)
-	addRoute(a, h, "create-servers", "POST /orders", "Order Cloud servers at an agreed sum, and install them as nodes", a.createServers, statusAccepted)
-	addRoute(a, h, "list-orders", "GET /orders", "List the open orders of Cloud servers, oldest first", a.listOrders)
-	addRoute(a, h, "drop-order", "POST /orders/{ref}/drop", "Give up an order; a server that it has made stays at Hetzner", a.dropOrder)
+	addRoute(a, h, "list-server-types", "GET /server-types", "List Cloud server types with current prices", a.listServerTypes)
+	addRoute(a, h, "quote-servers", "POST /orders/quote", "Quote the Cloud servers and monthly cost of a request", a.quoteServers)
+	addRoute(a, h, "create-servers", "POST /orders", "Order Cloud servers at the quoted cost and install them as nodes", a.createServers, statusAccepted)
+	addRoute(a, h, "list-orders", "GET /orders", "List open Cloud server orders, oldest first", a.listOrders)
+	addRoute(a, h, "drop-order", "POST /orders/{ref}/drop", "Cancel an order; a server that it created is not deleted", a.dropOrder)
 }
 
 type newServersRequest struct{ Body client.NewServers }

@@ -9,16 +9,16 @@ import (
 )
 
 func (a *api) personRoutes(h huma.API) {
-	addRoute(a, h, "list-people", "GET /people", "List the people", a.listPeople)
-	addRoute(a, h, "add-person", "POST /people", "Add a person; their invitation is shown only once", a.addPerson, statusCreated)
-	addRoute(a, h, "show-person", "GET /people/{ref}", "Show a person", a.showPerson)
-	addRoute(a, h, "update-person", "PATCH /people/{ref}", "Give a person roles, or take them away", a.updatePerson)
-	addRoute(a, h, "reset-person", "POST /people/{ref}/reset", "Delete a person's password, and invite them again", a.resetPerson)
-	addRoute(a, h, "remove-person", "DELETE /people/{ref}", "Remove a person, with their sessions and tokens", a.removePerson)
-	addRoute(a, h, "disable-admin", "POST /people/admin/disable", "Switch off admin and the manager's own password", a.disableAdmin)
-	addRoute(a, h, "end-sessions", "DELETE /people/{ref}/sessions", "End all sessions of a person", a.endSessions)
-	addRoute(a, h, "list-sessions", "GET /sessions", "List your sessions; for administrators, those of all people", a.listSessions)
-	addRoute(a, h, "end-session", "DELETE /sessions/{id}", "End a session", a.endSession)
+	addRoute(a, h, "list-people", "GET /people", "List users", a.listPeople)
+	addRoute(a, h, "add-person", "POST /people", "Add a user; the invitation is shown only once", a.addPerson, statusCreated)
+	addRoute(a, h, "show-person", "GET /people/{ref}", "Show a user", a.showPerson)
+	addRoute(a, h, "update-person", "PATCH /people/{ref}", "Grant or remove a user's roles", a.updatePerson)
+	addRoute(a, h, "reset-person", "POST /people/{ref}/reset", "Reset a user's password and issue a new invitation", a.resetPerson)
+	addRoute(a, h, "remove-person", "DELETE /people/{ref}", "Remove a user and revoke their sessions and tokens", a.removePerson)
+	addRoute(a, h, "disable-admin", "POST /people/admin/disable", "Disable the built-in admin user and its password", a.disableAdmin)
+	addRoute(a, h, "end-sessions", "DELETE /people/{ref}/sessions", "Revoke all sessions of a user", a.endSessions)
+	addRoute(a, h, "list-sessions", "GET /sessions", "List your sessions; administrators see all sessions", a.listSessions)
+	addRoute(a, h, "end-session", "DELETE /sessions/{id}", "Revoke a session", a.endSession)
 }
 
 func (a *api) listPeople(ctx context.Context, _ *empty) (*body[client.List[client.Person]], error) {

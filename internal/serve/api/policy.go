@@ -33,7 +33,7 @@ func (a *api) showPolicy(ctx context.Context, in *ByRef) (*body[client.PolicySta
 	out.CanaryCluster = n[p.CanaryCluster]
 	next, err := policy.LoadStatus(ctx, a.Operations, c, p)
 	if err != nil {
-		next.Summary = "Not known now: " + err.Error()
+		next.Summary = "Currently unknown: " + err.Error()
 	}
 	out.Next, out.Stopped, out.Operation = next.Summary, next.Stopped, next.OperationID
 	return respond(out, ctx.Err())

@@ -15,10 +15,10 @@ import (
 )
 
 func (a *api) recipeRoutes(h huma.API) {
-	addRoute(a, h, "list-recipes", "GET /recipes", "List the recipes of patches", a.listRecipes)
+	addRoute(a, h, "list-recipes", "GET /recipes", "List patch recipes", a.listRecipes)
 	addRoute(a, h, "show-recipe", "GET /recipes/{name}", "Show a recipe and its parameters", a.showRecipe)
 	addRoute(a, h, "apply-recipe", "POST /recipes/{name}/apply", "Save the patches of a recipe in a layer", a.applyRecipe, withDescription(
-		"Secrets in the parameters are encrypted with the patches, and the answer does not have them. Patches of an earlier use are replaced where they are; new ones come at the end."))
+		"Secrets in the parameters are encrypted with the patches and omitted from the response. Patches from an earlier use are replaced in place; new ones are appended."))
 }
 
 // ByName names a recipe in a path.
@@ -95,8 +95,8 @@ func (a *api) applyRecipe(ctx context.Context, in *struct {
 // previewRecipe generates a recipe's patches without saving them to a layer.
 func (a *api) previewRecipe(name string, use client.RecipeUse) (*body[client.RecipeResult], error) {
 	if use.Schematic != "" || use.As != "" || use.LayerSave != (client.LayerSave{}) {
-		return nil, fleet.Errorf(fleet.Invalid, "recipe %s: no layer is named to put its patches into", name).
-			WithHint(`name one: {"scope": "config", "owner": "base"}; without, a recipe is only shown`)
+		return nil, fleet.Errorf(fleet.Invalid, "recipe %s: no layer specified for its patches", name).
+			WithHint(`specify one: {"scope": "config", "owner": "base"}; without a layer, a recipe is only previewed`)
 	}
 	r, err := recipe.Get(name)
 	if err != nil {

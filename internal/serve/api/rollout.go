@@ -14,16 +14,16 @@ import (
 
 // rolloutRoutes registers the routes that control a running roll-out.
 func (a *api) rolloutRoutes(h huma.API) {
-	addRoute(a, h, "pause-operation", "POST /operations/{id}/pause", "Pause a roll-out before its next node", func(ctx context.Context, in *ByID) (*body[client.Operation], error) {
+	addRoute(a, h, "pause-operation", "POST /operations/{id}/pause", "Pause a rollout before its next node", func(ctx context.Context, in *ByID) (*body[client.Operation], error) {
 		return a.operationAfterAction(ctx, in.ID, a.rollouts.Pause(ctx, access.Actor(ctx), in.ID))
 	})
-	addRoute(a, h, "resume-operation", "POST /operations/{id}/resume", "Resume a paused roll-out", func(ctx context.Context, in *ByID) (*body[client.Operation], error) {
+	addRoute(a, h, "resume-operation", "POST /operations/{id}/resume", "Resume a paused rollout", func(ctx context.Context, in *ByID) (*body[client.Operation], error) {
 		return a.operationAfterAction(ctx, in.ID, a.rollouts.Resume(ctx, access.Actor(ctx), in.ID))
 	})
-	addRoute(a, h, "stop-operation", "POST /operations/{id}/stop", "Stop a roll-out once its current nodes are back", func(ctx context.Context, in *ByID) (*body[client.Operation], error) {
+	addRoute(a, h, "stop-operation", "POST /operations/{id}/stop", "Stop a rollout after its current nodes finish", func(ctx context.Context, in *ByID) (*body[client.Operation], error) {
 		return a.operationAfterAction(ctx, in.ID, a.rollouts.Stop(ctx, access.Actor(ctx), in.ID))
 	})
-	addRoute(a, h, "leave-out", "POST /operations/{id}/leave-out", "Leave out a node that a roll-out has not started on", a.leaveOutNode)
+	addRoute(a, h, "leave-out", "POST /operations/{id}/leave-out", "Skip a pending node in a rollout", a.leaveOutNode)
 }
 
 func (a *api) leaveOutNode(ctx context.Context, in *struct {

@@ -14,9 +14,9 @@ import (
 func (a *api) ruleRoutes(h huma.API) {
 	addRoute(a, h, "list-rules", "GET /rules", "List the label and taint rules", a.listRules)
 	addRoute(a, h, "create-rule", "POST /rules", "Create a label and taint rule", a.createRule, statusCreated)
-	addRoute(a, h, "update-rule", "PATCH /rules/{id}", "Change a label and taint rule; it keeps its position", a.updateRule)
+	addRoute(a, h, "update-rule", "PATCH /rules/{id}", "Update a label and taint rule; it keeps its position", a.updateRule)
 	addRoute(a, h, "preview-rule", "POST /rules/preview", "Show which nodes a new rule would change", a.previewRule)
-	addRoute(a, h, "preview-rule-update", "POST /rules/{id}/preview", "Show which nodes a change of a rule would change", a.previewRuleUpdate)
+	addRoute(a, h, "preview-rule-update", "POST /rules/{id}/preview", "Show which nodes a rule update would change", a.previewRuleUpdate)
 	addRoute(a, h, "delete-rule", "DELETE /rules/{id}", "Delete a label and taint rule", a.deleteRule)
 }
 

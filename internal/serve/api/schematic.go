@@ -17,7 +17,7 @@ func (a *api) schematicRoutes(h huma.API) {
 	addRoute(a, h, "list-schematics", "GET /schematics", "List the schematics", a.listSchematics)
 	addRoute(a, h, "create-schematic", "POST /schematics", "Create a schematic", a.createSchematic, statusCreated)
 	addRoute(a, h, "show-schematic", "GET /schematics/{ref}", "Show a schematic", a.showSchematic)
-	addRoute(a, h, "update-schematic", "PUT /schematics/{ref}", "Change a schematic", a.updateSchematic)
+	addRoute(a, h, "update-schematic", "PUT /schematics/{ref}", "Update a schematic", a.updateSchematic)
 	addRoute(a, h, "delete-schematic", "DELETE /schematics/{ref}", "Delete a schematic", a.deleteSchematic)
 	addRoute(a, h, "check-schematic", "GET /schematics/{ref}/check", "Show which parts of a schematic are missing in Talos versions", a.checkSchematic)
 	addRoute(a, h, "list-extensions", "GET /factory/extensions", "List the official extensions of a Talos version", a.listExtensions)

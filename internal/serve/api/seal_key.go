@@ -10,7 +10,7 @@ import (
 )
 
 func (a *api) sealKeyRoutes(h huma.API) {
-	addRoute(a, h, "change-seal-key", "POST /seal-key", "Seal all secrets in the database with a new key", a.changeSealKey)
+	addRoute(a, h, "change-seal-key", "POST /seal-key", "Re-encrypt all secrets in the database with a new key", a.changeSealKey)
 }
 
 func (a *api) changeSealKey(ctx context.Context, _ *empty) (*body[client.SealKey], error) {

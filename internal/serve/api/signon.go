@@ -10,11 +10,11 @@ import (
 
 // The name of a group is not in the path: many have slashes, which proxies decode or refuse.
 func (a *api) signOnRoutes(h huma.API) {
-	addRoute(a, h, "list-groups", "GET /groups", "List the groups of single sign-on, with their roles and members", a.listGroups)
-	addRoute(a, h, "set-group", "PUT /groups", "Give roles to the members of a group", a.setGroup)
-	addRoute(a, h, "remove-group", "DELETE /groups", "Take all roles from a group", a.removeGroup)
-	addRoute(a, h, "list-identities", "GET /identities", "List the accounts that have logged in by single sign-on", a.listIdentities)
-	addRoute(a, h, "unblock-identity", "POST /identities/{ref}/unblock", "Let a removed person log in by single sign-on again", a.unblockIdentity)
+	addRoute(a, h, "list-groups", "GET /groups", "List SSO groups with their roles and members", a.listGroups)
+	addRoute(a, h, "set-group", "PUT /groups", "Grant roles to an SSO group", a.setGroup)
+	addRoute(a, h, "remove-group", "DELETE /groups", "Remove all roles from an SSO group", a.removeGroup)
+	addRoute(a, h, "list-identities", "GET /identities", "List identities that have logged in with SSO", a.listIdentities)
+	addRoute(a, h, "unblock-identity", "POST /identities/{ref}/unblock", "Allow a removed user to log in with SSO again", a.unblockIdentity)
 }
 
 func (a *api) listGroups(ctx context.Context, _ *empty) (*body[client.List[client.Group]], error) {

@@ -9,11 +9,11 @@ import (
 )
 
 func (a *api) tokenRoutes(h huma.API) {
-	addRoute(a, h, "show-me", "GET /me", "Show who sends the request, and with which rights", a.showMe)
-	addRoute(a, h, "list-tokens", "GET /tokens", "List your API tokens; an administrator everywhere gets all", a.listTokens)
+	addRoute(a, h, "show-me", "GET /me", "Show the current user and their roles", a.showMe)
+	addRoute(a, h, "list-tokens", "GET /tokens", "List your API tokens; global administrators see all", a.listTokens)
 	addRoute(a, h, "create-token", "POST /tokens", "Create an API token; it is shown only once", a.createToken, statusCreated)
-	addRoute(a, h, "renew-token", "POST /tokens/{ref}/renew", "Give an API token a new secret; it is shown only once", a.renewToken)
-	addRoute(a, h, "update-token", "PATCH /tokens/{ref}", "Hand an API token over to another owner", a.updateToken)
+	addRoute(a, h, "renew-token", "POST /tokens/{ref}/renew", "Renew an API token; the new secret is shown only once", a.renewToken)
+	addRoute(a, h, "update-token", "PATCH /tokens/{ref}", "Transfer an API token to another owner", a.updateToken)
 	addRoute(a, h, "delete-token", "DELETE /tokens/{ref}", "Revoke an API token", a.deleteToken)
 }
 

@@ -10,14 +10,14 @@ import (
 )
 
 func (a *api) workerGroupRoutes(h huma.API) {
-	addRoute(a, h, "list-worker-groups", "GET /clusters/{ref}/workers", "List the groups of Cloud workers of a cluster", a.listWorkerGroups)
-	addRoute(a, h, "preview-worker-group", "POST /clusters/{ref}/workers/{group}/preview", "Show what a change of a group would order, cost and delete", a.previewWorkerGroup)
-	addRoute(a, h, "set-worker-group", "PATCH /clusters/{ref}/workers/{group}", "Create, change or end a group, with the sum and the names of its preview", a.setWorkerGroup)
+	addRoute(a, h, "list-worker-groups", "GET /clusters/{ref}/workers", "List the node pools of a cluster", a.listWorkerGroups)
+	addRoute(a, h, "preview-worker-group", "POST /clusters/{ref}/workers/{group}/preview", "Preview what a node pool change would order, cost and delete", a.previewWorkerGroup)
+	addRoute(a, h, "set-worker-group", "PATCH /clusters/{ref}/workers/{group}", "Create, update or delete a node pool, confirming the previewed cost and removals", a.setWorkerGroup)
 }
 
 type workerGroupRequest struct {
 	ByRef
-	Group string `path:"group" doc:"name of the group; commands use worker unless they are given another"`
+	Group string `path:"group" doc:"name of the node pool, such as worker"`
 	Body  client.WorkerGroupChange
 }
 

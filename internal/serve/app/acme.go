@@ -17,14 +17,14 @@ import (
 func (p *settingsParser) parseACMEBinding() *acme.ExternalAccountBinding {
 	id, text := p.values["acme-eab-key-id"], p.values["acme-eab-hmac-key"]
 	if (id == "") != (text == "") {
-		p.fail("acme-eab-hmac-key", "acme-eab-key-id and acme-eab-hmac-key go together")
+		p.fail("acme-eab-hmac-key", "acme-eab-key-id and acme-eab-hmac-key must be set together")
 	}
 	if id == "" {
 		return nil
 	}
 	key, err := base64.RawURLEncoding.DecodeString(strings.NewReplacer("+", "-", "/", "_", "=", "").Replace(text))
 	if err != nil {
-		p.fail("acme-eab-hmac-key", "it is not base64")
+		p.fail("acme-eab-hmac-key", "not valid base64")
 	}
 	return &acme.ExternalAccountBinding{KID: id, Key: key}
 }

@@ -279,7 +279,7 @@ func (a *App) writeHealth(w http.ResponseWriter, r *http.Request, err error) {
 		return
 	}
 	a.log.Error("the database does not work", "error", err)
-	text := "the database does not work"
+	text := "the database is unavailable"
 	if _, authErr := a.Access.Authenticate(r); authErr == nil {
 		text = err.Error() + "\n" + fleet.HintOf(err)
 	}
@@ -290,7 +290,7 @@ func (a *App) writeHealth(w http.ResponseWriter, r *http.Request, err error) {
 // as on a full disk, because people must still get in to fix that.
 func (a *App) handleReadyz(w http.ResponseWriter, r *http.Request) {
 	if a.draining.Load() {
-		http.Error(w, "it stops", http.StatusServiceUnavailable)
+		http.Error(w, "shutting down", http.StatusServiceUnavailable)
 		return
 	}
 	a.writeHealth(w, r, a.Store.Ping(r.Context()))

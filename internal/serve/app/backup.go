@@ -62,8 +62,8 @@ func openBesideManager(ctx context.Context, s Settings) (*store.Store, error) {
 	}
 	if s.DatabaseURL == "" {
 		if _, err := os.Stat(filepath.Join(s.DataDir, store.FileName)); err != nil {
-			return nil, fleet.Errorf(fleet.NotFound, "there is no database in %s: %w", s.DataDir, err).
-				WithHint("name the folder that `talos-manager serve` uses: --data-dir, or DATABASE_URL for Postgres")
+			return nil, fleet.Errorf(fleet.NotFound, "no database found in %s: %w", s.DataDir, err).
+				WithHint("set --data-dir to the directory that `talos-manager serve` uses, or DATABASE_URL for Postgres")
 		}
 	}
 	box, err := requireSealKey(s)
@@ -86,7 +86,7 @@ func checkDatabaseIsHere(s Settings) error {
 	if m.State != MoveDone {
 		return CheckNotMoved(s.DataDir)
 	}
-	return fleet.Errorf(fleet.Refused, "the manager of %s has moved to %s", s.DataDir, m.Server).
+	return fleet.Errorf(fleet.Refused, "the manager in %s has moved to %s", s.DataDir, m.Server).
 		WithHint("run this command there as root, with --data-dir /var/lib/talos-manager")
 }
 
@@ -99,7 +99,7 @@ func writeBackup(ctx context.Context, s Settings, from *store.Store, file string
 		return CheckBackup(ctx, s, file)
 	}
 	if _, err := os.Lstat(file); err == nil {
-		return Backup{}, fleet.Errorf(fleet.Conflict, "%s is there already", file).WithHint("choose another name")
+		return Backup{}, fleet.Errorf(fleet.Conflict, "%s already exists", file).WithHint("choose another name")
 	}
 	tmpDir, err := store.NewScratchDir(s.scratchDir())
 	if err != nil {
@@ -130,7 +130,7 @@ func (s Settings) scratchDir() string {
 // encryptFile encrypts a file to recipient. The result only appears under its name once it is complete and synced.
 func encryptFile(from, to, recipient string) error {
 	fail := func(err error) error {
-		return fleet.Errorf(fleet.Unavailable, "encrypt the backup %s: %w", to, err).WithHint("check the free space and the permissions there")
+		return fleet.Errorf(fleet.Unavailable, "encrypt the backup %s: %w", to, err).WithHint("check free disk space and permissions")
 	}
 	in, err := os.Open(from)
 	if err != nil {
@@ -224,7 +224,7 @@ func restoreStore(ctx context.Context, s Settings, to, from *store.Store) error 
 		store.ChownToDirOwner(sealKeyLocation(s)) // the user has copied it there
 	}
 	if err := writeMarker(s, identity); err != nil && s.DatabaseURL == "" { // with Postgres, the directory need not exist
-		return fleet.Errorf(fleet.Unavailable, "the backup is restored, but not noted in its folder: %w", err)
+		return fleet.Errorf(fleet.Unavailable, "restored the backup, but could not record it in the data directory: %w", err)
 	}
 	return nil
 }
@@ -283,7 +283,7 @@ func copyDecryptedBackup(s Settings, from, to string) error {
 	var err error
 	if head, _ := plain.(*bufio.Reader).Peek(16); backup.IsEncrypted(head) {
 		if len(s.BackupIdentity) == 0 {
-			return fleet.Errorf(fleet.Invalid, "%s is encrypted", from).WithHint("name the file with the secret key of its recipient: --identity FILE")
+			return fleet.Errorf(fleet.Invalid, "%s is encrypted", from).WithHint("pass the recipient's private key: --identity FILE")
 		}
 		if plain, err = backup.Decrypt(plain, s.BackupIdentity); err != nil {
 			return err
@@ -291,7 +291,7 @@ func copyDecryptedBackup(s Settings, from, to string) error {
 	}
 	head := make([]byte, 16)
 	if _, err := io.ReadFull(plain, head); err != nil || string(head) != "SQLite format 3\x00" {
-		return fleet.Errorf(fleet.Invalid, "%s is no backup of talos-manager", from).WithHint("`talos-manager backup create` makes one")
+		return fleet.Errorf(fleet.Invalid, "%s is not a talos-manager backup", from).WithHint("create one with `talos-manager backup create`")
 	}
 	out, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
@@ -302,7 +302,7 @@ func copyDecryptedBackup(s Settings, from, to string) error {
 		_, err = io.Copy(out, plain)
 	}
 	if err = errors.Join(err, out.Close()); err != nil {
-		return fleet.Errorf(fleet.Unavailable, "copy the backup %s: %w", from, err).WithHint("make room in %s", filepath.Dir(to))
+		return fleet.Errorf(fleet.Unavailable, "copy the backup %s: %w", from, err).WithHint("free up space in %s", filepath.Dir(to))
 	}
 	return nil
 }

@@ -13,7 +13,7 @@ import (
 // StreamBackup writes a backup to a stream, such as stdout in a container. It writes nothing until the backup is complete and verified.
 func StreamBackup(ctx context.Context, s Settings, to io.Writer) (Backup, error) {
 	fail := func(err error) (Backup, error) {
-		return Backup{}, fleet.Errorf(fleet.Unavailable, "write the backup: %w", err).WithHint("check the free space and the permissions there")
+		return Backup{}, fleet.Errorf(fleet.Unavailable, "write the backup: %w", err).WithHint("check free disk space and permissions")
 	}
 	tmpDir, err := store.NewScratchDir(s.scratchDir())
 	if err != nil {

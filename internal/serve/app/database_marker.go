@@ -43,7 +43,7 @@ func (a *App) checkDatabase(ctx context.Context) error {
 	}
 	if reason != "" && !a.Settings.AcceptDatabase {
 		return fleet.Errorf(fleet.Refused, "%s %s", describeDatabase(a.Settings), reason).
-			WithHint("if the right one is elsewhere, name it (--data-dir, DATABASE_URL), or copy it here with all files that begin with its name. If it is lost, restore the last backup: talos-manager backup restore FILE. To use this one: talos-manager serve --accept-database")
+			WithHint("if the correct database is elsewhere, set --data-dir or DATABASE_URL, or copy it here with its -wal and -shm files. If it is lost, restore the latest backup: talos-manager backup restore FILE. To use this one: talos-manager serve --accept-database")
 	}
 	if err := writeMarker(a.Settings, identity); err != nil {
 		a.log.Debug("which database belongs to the data folder is not written down", "error", err)
@@ -58,7 +58,7 @@ func (m *databaseMarker) describeLoss(identity store.Identity) string {
 	case m.ID == identity.ID && identity.Changes < m.Changes:
 		return fmt.Sprintf("is older than it was at %s: the last %d changes are missing", at, m.Changes-identity.Changes)
 	case m.ID != identity.ID && identity.Empty() && !m.Empty():
-		return fmt.Sprintf("is empty, but this manager had another one at %s: %d clusters, %d servers, %d accounts, %d configs", at, m.Clusters, m.Servers, m.Accounts, m.Configs)
+		return fmt.Sprintf("is empty, but this manager used a different one at %s: %d clusters, %d servers, %d accounts, %d configs", at, m.Clusters, m.Servers, m.Accounts, m.Configs)
 	}
 	return ""
 }
@@ -74,7 +74,7 @@ func (a *App) describeUnrestoredBackup(ctx context.Context) string {
 	if b, err := CheckBackup(ctx, a.Settings, last); err == nil && b.Empty() {
 		return ""
 	}
-	return "is new and empty, but there is a backup: " + last
+	return "is new and empty, but a backup exists: " + last
 }
 
 // runMarkerUpdates updates the marker every minute, and once more when ctx is done.
@@ -121,7 +121,7 @@ func writeMarker(s Settings, identity store.Identity) error {
 
 func describeDatabase(s Settings) string {
 	if s.DatabaseURL != "" {
-		return "the database of DATABASE_URL"
+		return "the database at DATABASE_URL"
 	}
 	return "the database " + filepath.Join(s.DataDir, store.FileName)
 }

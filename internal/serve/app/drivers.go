@@ -89,8 +89,8 @@ func (d *driverCache) checkAccountEndpoint(a fleet.Account) error {
 	if a.Address == "" || a.Address == to || set {
 		return nil
 	}
-	return fleet.Errorf(fleet.Refused, "account %s was added at %s: its login is not sent to %s", a.Name, a.Address, to).
-		WithHint("if this is the data of a demo, do nothing. If the login is Hetzner's, enter it again: %s. If the other address is right, set ROBOT_URL or HCLOUD_ENDPOINT", fleet.Command("account rotate", a.Name))
+	return fleet.Errorf(fleet.Refused, "account %s was added at %s: refusing to send its credentials to %s", a.Name, a.Address, to).
+		WithHint("if this is demo data, ignore this. If the credentials are for Hetzner, enter them again: %s. If the other URL is correct, set ROBOT_URL or HCLOUD_ENDPOINT", fleet.Command("account rotate", a.Name))
 }
 
 func (d *driverCache) newDriver(a fleet.Account, b provider.Budget) (provider.Driver, error) {

@@ -25,7 +25,7 @@ func (a *App) loadOrCreateSSHKey(ctx context.Context) (ssh.Signer, error) {
 	}
 	signer, err := ssh.ParsePrivateKey(stored.Private)
 	if err != nil {
-		return nil, fmt.Errorf("SSH key of the database: %w", err)
+		return nil, fmt.Errorf("stored SSH key: %w", err)
 	}
 	return signer, nil
 }
@@ -103,5 +103,5 @@ func (a *App) upsertAccount(ctx context.Context, want fleet.Account, firstSync b
 	if err := a.Store.UpdateAccount(ctx, have); err != nil {
 		return err
 	}
-	return a.Store.Audit(ctx, "talos-manager", "account.rotate", "account", have.ID, "gave "+have.Name+" the credentials of the settings")
+	return a.Store.Audit(ctx, "talos-manager", "account.rotate", "account", have.ID, "updated the credentials of "+have.Name+" from the settings")
 }

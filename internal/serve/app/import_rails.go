@@ -37,7 +37,7 @@ func databaseExists(ctx context.Context, s Settings) (bool, error) {
 		return true, nil
 	}
 	if file := findRailsFile(ctx, s); file != "" && !s.AcceptDatabase {
-		return false, store.RailsDatabaseError(file, "give serve --accept-database")
+		return false, store.RailsDatabaseError(file, "run serve with --accept-database")
 	}
 	return false, nil
 }
@@ -62,8 +62,8 @@ type RailsImport struct {
 func ImportRails(ctx context.Context, s Settings, o Options, imp RailsImport) (r rails.Result, err error) {
 	from := cmp.Or(imp.From, s.DatabaseURL, findRailsFile(ctx, s))
 	if from == "" {
-		return r, fleet.Errorf(fleet.Invalid, "neither DATABASE_URL nor a file storage/%s names the database of the Rails application", railsFile).
-			WithHint("name it with --from")
+		return r, fleet.Errorf(fleet.Invalid, "Rails database not found in DATABASE_URL or storage/%s", railsFile).
+			WithHint("specify it with --from")
 	}
 	db, err := rails.Read(ctx, from, imp.Getenv)
 	if err != nil {

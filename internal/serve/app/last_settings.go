@@ -59,16 +59,16 @@ func (s Settings) variables() map[string]string {
 // LastSettings returns the sealing key, and the settings of the manager's last start by variable name. s names the data directory
 // and the source of the key.
 func LastSettings(s Settings) (variables map[string]string, box *seal.Box, err error) {
-	const restart = "start it once with this program and all its settings, then try again"
+	const restart = "start it once with this binary and all its settings, then try again"
 	sealed, err := os.ReadFile(filepath.Join(s.DataDir, lastSettingsFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil, fleet.Errorf(fleet.Refused, "the settings of the manager in %s are not known: earlier releases do not record them", s.DataDir).WithHint(restart)
+		return nil, nil, fleet.Errorf(fleet.Refused, "the settings of the manager in %s are unknown: earlier releases do not record them", s.DataDir).WithHint(restart)
 	}
 	if err != nil {
 		return nil, nil, fleet.Errorf(fleet.Invalid, "read the manager's settings: %w", err)
 	}
 
-	const giveKey = "set SEAL_KEY, SEAL_KEY_FILE or SEAL_KEY_COMMAND as the manager has it"
+	const giveKey = "set SEAL_KEY, SEAL_KEY_FILE or SEAL_KEY_COMMAND to match the manager"
 	box, err = loadSealKey(s)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil, fleet.Errorf(fleet.NotFound, "the manager's encryption key is not in %s", sealKeyLocation(s)).WithHint(giveKey)
@@ -79,7 +79,7 @@ func LastSettings(s Settings) (variables map[string]string, box *seal.Box, err e
 
 	plain, err := box.Open(sealed, lastSettingsFile)
 	if err != nil {
-		return nil, nil, fleet.Errorf(fleet.Invalid, "the key from %s does not open the manager's settings", sealKeyLocation(s)).
+		return nil, nil, fleet.Errorf(fleet.Invalid, "the key from %s cannot decrypt the manager's settings", sealKeyLocation(s)).
 			WithHint(giveKey + ". If you have changed its key, " + restart)
 	}
 	err = gob.NewDecoder(bytes.NewReader(plain)).Decode(&variables)

@@ -68,7 +68,7 @@ func (a *App) newMirror(o Options) (m *mirror.Mirror, runCache func(context.Cont
 	}
 	files := imagecache.New(imagecache.Options{
 		Dir: filepath.Join(dir, mirrorFilesDir), MaxBytes: s.MaxBytes, Client: m.Client(), Log: a.log, ClientAddr: func(r *http.Request) string { return httpd.ClientAddress(r, nil) },
-		MaxReaders: 4096, MaxAttempts: 3, SizeSetting: "mirror-size", BypassHint: "switch the mirror off: nodes ask the registries themselves then",
+		MaxReaders: 4096, MaxAttempts: 3, SizeSetting: "mirror-size", BypassHint: "disable the registry cache, so that nodes pull directly",
 		KeyByChecksum: true, OnFetched: m.RecordFetch, IsPermanent: mirror.IsUnreachable,
 	})
 	m.Files = files

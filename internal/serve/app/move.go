@@ -22,11 +22,11 @@ const movedSuffix = ".moved"
 // MoveDatabase moves the data directory's SQLite database to the configured Postgres. No manager may be running on it.
 func MoveDatabase(ctx context.Context, s Settings) (m MoveResult, err error) {
 	if s.DatabaseURL == "" {
-		return m, fleet.Errorf(fleet.Invalid, "it is not said where the database moves to").WithHint("name an empty Postgres: DATABASE_URL=postgres://USER:PASSWORD@HOST:5432/DATABASE")
+		return m, fleet.Errorf(fleet.Invalid, "no target database specified").WithHint("specify an empty Postgres database: DATABASE_URL=postgres://USER:PASSWORD@HOST:5432/DATABASE")
 	}
 	file := filepath.Join(s.DataDir, store.FileName)
 	if _, err := os.Stat(file); err != nil {
-		return m, fleet.Errorf(fleet.NotFound, "there is no database in %s: %w", s.DataDir, err).WithHint("name the folder that `talos-manager serve` used: --data-dir")
+		return m, fleet.Errorf(fleet.NotFound, "no database found in %s: %w", s.DataDir, err).WithHint("set --data-dir to the directory that `talos-manager serve` used")
 	}
 	box, err := requireSealKey(s)
 	if err != nil {
@@ -37,7 +37,7 @@ func MoveDatabase(ctx context.Context, s Settings) (m MoveResult, err error) {
 	}
 	m.OldFile = file + movedSuffix // so that it is not used again by mistake
 	if _, err := os.Stat(m.OldFile); err == nil {
-		return m, fleet.Errorf(fleet.Conflict, "the database has moved, but %s is there already", m.OldFile).WithHint("rename %s yourself, so that nobody goes on with it", file)
+		return m, fleet.Errorf(fleet.Conflict, "the database was moved, but %s already exists", m.OldFile).WithHint("rename %s manually so that it is not used again", file)
 	}
 	return m, os.Rename(file, m.OldFile)
 }

@@ -41,7 +41,7 @@ func ReadMoveMark(dataDir string) (m MoveMark, err error) {
 
 	text, err := os.ReadFile(file)
 	if err != nil || json.Unmarshal(text, &m) != nil || m.State == "" {
-		return m, fleet.Errorf(fleet.Refused, "the manager of %s may have moved to a server: %s cannot be read", dataDir, file).
+		return m, fleet.Errorf(fleet.Refused, "the manager in %s may have moved to a server: cannot read %s", dataDir, file).
 			WithHint("make sure that it runs nowhere else, then see \"Move it back\" in docs/getting-started/install-manager.md")
 	}
 	return m, nil
@@ -54,12 +54,12 @@ func CheckNotMoved(dataDir string) error {
 	case err != nil || m.State == "":
 		return err
 	case m.State == MoveDone:
-		return fleet.Errorf(fleet.Refused, "the manager of %s has moved to %s, and does not start here again", dataDir, m.Server).
-			WithHint("use it at %s. For another, empty manager, set DATA_DIR to a new folder", m.URL)
+		return fleet.Errorf(fleet.Refused, "the manager in %s has moved to %s and can no longer start here", dataDir, m.Server).
+			WithHint("use it at %s. To start a new, empty manager, set DATA_DIR to a new directory", m.URL)
 	case m.State == MoveHandedOver:
-		return fleet.Errorf(fleet.Refused, "the manager of %s is moving to %s, may run there already, and does not start here again", dataDir, m.Server).
+		return fleet.Errorf(fleet.Refused, "the manager in %s is moving to %s, may already be running there, and can no longer start here", dataDir, m.Server).
 			WithHint("finish the move: talos-manager move %s --host %s", m.Server, m.URL)
 	}
-	return fleet.Errorf(fleet.Refused, "the manager of %s is moving to %s, and does not start here", dataDir, m.Server).
-		WithHint("if that `talos-manager move` was interrupted, repeat it. To keep the manager here instead, answer its question with no")
+	return fleet.Errorf(fleet.Refused, "the manager in %s is moving to %s and cannot start here", dataDir, m.Server).
+		WithHint("if `talos-manager move` was interrupted, run it again. To keep the manager here, answer no at its prompt")
 }

@@ -42,7 +42,7 @@ func (p *settingsParser) parseForwardTarget(name string) string {
 		p.fail(name, "%v", err)
 	}
 	if p.values["node-logs-listen"] == "" {
-		p.fail(name, "there are no logs without node-logs-listen")
+		p.fail(name, "requires node-logs-listen")
 	}
 	return to
 }

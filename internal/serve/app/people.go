@@ -21,7 +21,7 @@ func EnableFirstAdministrator(ctx context.Context, s Settings) (wasOff bool, err
 	if err := db.EnableFirstAdministrator(ctx); err != nil {
 		return true, err
 	}
-	return true, db.Audit(ctx, "talos-manager", "person.enable-admin", "person", rights.FirstAdministrator, "switched admin on, by a command on the manager's host")
+	return true, db.Audit(ctx, "talos-manager", "person.enable-admin", "person", rights.FirstAdministrator, "enabled admin from the CLI on the manager's host")
 }
 
 // listAccess returns the names of the people and tokens that a database lets in.

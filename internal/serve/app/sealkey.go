@@ -24,8 +24,8 @@ func loadOrCreateSealKey(s Settings) (*seal.Box, error) {
 		return box, err
 	}
 	if s.DatabaseURL != "" { // the database outlives this machine's disk, and a key created here might not
-		return nil, fleet.Errorf(fleet.Invalid, "setting seal-key (SEAL_KEY) is missing: a database elsewhere keeps secrets that only this key opens").
-			WithHint("make one with `openssl rand -hex 32`, keep a copy, and set it as SEAL_KEY for every replica; or, if the disk here lasts, write it to %s, which nobody else may read", sealKeyLocation(s))
+		return nil, fleet.Errorf(fleet.Invalid, "setting seal-key (SEAL_KEY) is missing: it is required to encrypt secrets in an external database").
+			WithHint("generate one with `openssl rand -hex 32`, back it up, and set it as SEAL_KEY on every replica; or, on a persistent disk, write it to %s, readable only by its owner", sealKeyLocation(s))
 	}
 	if _, err := os.Stat(filepath.Join(s.DataDir, store.FileName)); err == nil { // a new key would not open it
 		return requireSealKey(s)
@@ -49,7 +49,7 @@ func loadSealKey(s Settings) (*seal.Box, error) {
 			if e, ok := errors.AsType[*exec.ExitError](err); ok {
 				why += ": " + strings.TrimSpace(string(e.Stderr))
 			}
-			return nil, fleet.Errorf(fleet.Unavailable, "setting %s: %s", from, why).WithHint("run the command by hand: it has to print the key")
+			return nil, fleet.Errorf(fleet.Unavailable, "setting %s: %s", from, why).WithHint("run the command manually: it must print the key")
 		}
 		text = string(out)
 	}
@@ -90,8 +90,8 @@ func (s Settings) enableKeyReload(box *seal.Box) {
 func requireSealKey(s Settings) (*seal.Box, error) {
 	box, err := loadSealKey(s)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fleet.Errorf(fleet.NotFound, "the key that opens the secrets is missing: %w", err).
-			WithHint("copy it from your backup to %s, or set SEAL_KEY. A new key cannot open the secrets", sealKeyLocation(s))
+		return nil, fleet.Errorf(fleet.NotFound, "the encryption key is missing: %w", err).
+			WithHint("copy it from your backup to %s, or set SEAL_KEY. A new key cannot decrypt the secrets", sealKeyLocation(s))
 	}
 	return box, err
 }
@@ -110,13 +110,13 @@ func (a *App) rotateSealKey(ctx context.Context) (client.SealKey, error) {
 	}
 	if a.box.KeyID() == previousID {
 		if !a.Settings.hasSealKeyFile() || a.Store.Adapter() == store.Postgres { // other replicas would not know a generated key
-			return result, fleet.Errorf(fleet.Conflict, "everything is sealed with the first key of %s already", result.Place).
-				WithHint("put a new key before it (NEW,OLD), then run this again. Several managers need to know it first: " +
-					"put it last for all of them (OLD,NEW), and only then first. Restart them each time if the keys are in a variable. A new key: openssl rand -hex 32")
+			return result, fleet.Errorf(fleet.Conflict, "all secrets are already encrypted with the first key in %s", result.Place).
+				WithHint("prepend a new key (NEW,OLD), then run this again. With several replicas, " +
+					"first append it on all of them (OLD,NEW), then swap the order. Restart them each time if the keys are in a variable. To generate a key: openssl rand -hex 32")
 		}
 		if err := seal.RotateKeyFile(result.Place); err != nil { // perhaps a read-only mounted secret
 			return result, fleet.Errorf(fleet.Conflict, "%w", err).
-				WithHint("put a new key before the old one yourself (NEW,OLD), then run this again. A new key: openssl rand -hex 32")
+				WithHint("prepend a new key manually (NEW,OLD), then run this again. To generate a key: openssl rand -hex 32")
 		}
 		if err := a.reloadSealKeys(); err != nil {
 			return result, err

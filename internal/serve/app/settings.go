@@ -34,67 +34,67 @@ type Setting struct {
 // List lists every setting, in the order of the sample file.
 var List = []Setting{
 	{"listen", "LISTEN", ":8080", "address to listen on; PORT sets only the port", false},
-	{"host", "HOST", "", "public address of the manager, like https://talos-manager.example.com; https:// is the default. Empty: the manager sends servers their machine configs", false},
+	{"host", "HOST", "", "public URL of the manager, like https://talos-manager.example.com; https:// is the default. Empty: machine configs are pushed to servers", false},
 	{"tls-cert", "TLS_CERT", "", "file with the certificate chain, to serve TLS without a proxy", false},
 	{"tls-key", "TLS_KEY", "", "file with the private key for tls-cert", false},
 	{"acme-email", "ACME_EMAIL", "", "contact address for Let's Encrypt; if set, the manager obtains the certificate for host itself and must be reachable on port 443", false},
-	{"acme-url", "ACME_URL", "https://acme-v02.api.letsencrypt.org/directory", "directory URL of another ACME certificate authority", false},
-	{"acme-eab-key-id", "ACME_EAB_KEY_ID", "", "key ID of your account at a certificate authority that requires an external account binding", false},
-	{"acme-eab-hmac-key", "ACME_EAB_HMAC_KEY", "", "HMAC key for acme-eab-key-id, in base64 as the certificate authority shows it", true},
-	{"trusted-proxies", "TRUSTED_PROXIES", "", "addresses or networks of your own proxies, comma-separated: their X-Forwarded-For is trusted", false},
-	{"kms-listen", "KMS_LISTEN", "", "address of the KMS that unlocks encrypted disks of servers, like :4050; empty: disabled", false},
+	{"acme-url", "ACME_URL", "https://acme-v02.api.letsencrypt.org/directory", "directory URL of the ACME CA", false},
+	{"acme-eab-key-id", "ACME_EAB_KEY_ID", "", "key ID for a CA that requires external account binding (EAB)", false},
+	{"acme-eab-hmac-key", "ACME_EAB_HMAC_KEY", "", "base64 HMAC key for acme-eab-key-id, as provided by the CA", true},
+	{"trusted-proxies", "TRUSTED_PROXIES", "", "addresses or CIDRs of proxies whose X-Forwarded-For is trusted, comma-separated", false},
+	{"kms-listen", "KMS_LISTEN", "", "listen address of the KMS that unlocks encrypted disks, like :4050; empty: disabled", false},
 	{"kms-offline", "KMS_OFFLINE", "24h", "how long to keep unlocking encrypted disks while the database is unreachable", false},
 	{"node-logs-listen", "NODE_LOGS_LISTEN", "", "address that receives node logs over TCP and UDP, like :5044; empty: disabled", false},
-	{"node-logs-from", "NODE_LOGS_FROM", "", "further addresses or networks that may send logs, comma-separated, like 10.0.0.0/8; empty: only known servers", false},
-	{"node-logs-size", "NODE_LOGS_SIZE", "5GB", "space for node logs in data-dir/logs; when it is full, the node that uses the most loses its oldest logs", false},
-	{"node-logs-keep", "NODE_LOGS_KEEP", "336h", "how long to keep the logs of nodes", false},
-	{"node-logs-forward", "NODE_LOGS_FORWARD", "", "where to forward node logs: http://LOKI:3100, tcp://HOST:PORT (as Talos sends them), syslog+tcp://HOST:601 or syslog+udp://HOST:514; empty: nowhere", true},
+	{"node-logs-from", "NODE_LOGS_FROM", "", "additional addresses or CIDRs that may send logs, comma-separated, like 10.0.0.0/8; empty: only known servers", false},
+	{"node-logs-size", "NODE_LOGS_SIZE", "5GB", "size limit for node logs in data-dir/logs; when full, the oldest logs of the node that uses the most are deleted", false},
+	{"node-logs-keep", "NODE_LOGS_KEEP", "336h", "how long to keep node logs", false},
+	{"node-logs-forward", "NODE_LOGS_FORWARD", "", "where to forward node logs: http://LOKI:3100, tcp://HOST:PORT (Talos format), syslog+tcp://HOST:601 or syslog+udp://HOST:514; empty: disabled", true},
 	{"mirror-listen", "MIRROR_LISTEN", "", "address of the registry cache for nodes, like :5000; empty: disabled", false},
-	{"mirror-registries", "MIRROR_REGISTRIES", "docker.io,ghcr.io,gcr.io,quay.io,registry.k8s.io,factory.talos.dev", "registries to cache, comma-separated; write NAME=URL for a registry at another address", false},
-	{"mirror-logins", "MIRROR_LOGINS", "", "file with registry logins, like the config.json that docker login writes; empty: none", false},
-	{"mirror-from", "MIRROR_FROM", "", "further addresses or networks that may pull images, comma-separated, like 10.0.0.0/8; empty: only known nodes", false},
-	{"mirror-size", "MIRROR_SIZE", "20GB", "space for container images in data-dir/mirror; when it is full, the least recently used are deleted", false},
-	{"mail-server", "MAIL_SERVER", "", "SMTP server for e-mail alerts: smtp://USER:PASSWORD@HOST:587, or smtps://…:465; empty: no e-mail is sent", true},
-	{"mail-from", "MAIL_FROM", "", "sender address of e-mail alerts, like talos-manager@example.com", false},
-	{"data-dir", "DATA_DIR", "talos-manager-data", "folder for the SQLite database, the encryption key, the password, node logs and caches", false},
-	{"database-url", "DATABASE_URL", "", "address of Postgres: postgres://USER:PASSWORD@HOST:5432/DATABASE; empty: SQLite", true},
-	{"db-adapter", "DB_ADAPTER", "", "kind of database, sqlite or postgresql; empty: postgresql if database-url is set", false},
-	{"seal-key", "SEAL_KEY", "", "encryption key for the secrets in the database: 32 bytes in hex or base64; needed with Postgres; empty: a file in data-dir, created at the first start", true},
-	{"seal-key-file", "SEAL_KEY_FILE", "", "file with the encryption key, instead of seal.key in data-dir; it is read again when it changes", false},
+	{"mirror-registries", "MIRROR_REGISTRIES", "docker.io,ghcr.io,gcr.io,quay.io,registry.k8s.io,factory.talos.dev", "registries to cache, comma-separated; use NAME=URL to override a registry's URL", false},
+	{"mirror-logins", "MIRROR_LOGINS", "", "file with registry credentials, like the config.json from docker login; empty: none", false},
+	{"mirror-from", "MIRROR_FROM", "", "additional addresses or CIDRs that may pull images, comma-separated, like 10.0.0.0/8; empty: only known nodes", false},
+	{"mirror-size", "MIRROR_SIZE", "20GB", "size limit of the registry cache in data-dir/mirror; the least recently used images are evicted", false},
+	{"mail-server", "MAIL_SERVER", "", "SMTP server for email alerts: smtp://USER:PASSWORD@HOST:587, or smtps://…:465; empty: disabled", true},
+	{"mail-from", "MAIL_FROM", "", "sender address for email alerts, like talos-manager@example.com", false},
+	{"data-dir", "DATA_DIR", "talos-manager-data", "directory for the SQLite database, encryption key, password, node logs and caches", false},
+	{"database-url", "DATABASE_URL", "", "Postgres URL: postgres://USER:PASSWORD@HOST:5432/DATABASE; empty: SQLite", true},
+	{"db-adapter", "DB_ADAPTER", "", "database type, sqlite or postgresql; empty: postgresql if database-url is set", false},
+	{"seal-key", "SEAL_KEY", "", "encryption key for secrets in the database: 32 bytes in hex or base64; required with Postgres; empty: a file in data-dir, created on first start", true},
+	{"seal-key-file", "SEAL_KEY_FILE", "", "file with the encryption key, instead of seal.key in data-dir; reloaded when it changes", false},
 	{"seal-key-command", "SEAL_KEY_COMMAND", "", "command that prints the encryption key, like 'vault read -field=key secret/talos-manager'", false},
-	{"backup-dir", "BACKUP_DIR", "", "folder for daily backups of the database; empty: no backups", false},
+	{"backup-dir", "BACKUP_DIR", "", "directory for daily database backups; empty: no backups", false},
 	{"backup-keep", "BACKUP_KEEP", "14", "how many daily backups to keep", false},
 	{"backup-recipient", "BACKUP_RECIPIENT", "", "age (age1…) or SSH public key to encrypt backups to; empty: only the secrets in them are encrypted", false},
-	{"ssh-private-key", "SSH_PRIVATE_KEY", "", "private SSH key (PEM) for rescue systems; empty: an Ed25519 key is created at the first start", true},
-	{"password", "BASIC_AUTH_PASSWORD", "", "password of the web page and the API; empty: one is created in data-dir at the first start", true},
-	{"oidc-issuer", "OIDC_ISSUER", "", "issuer of your OpenID Connect provider, exactly as it calls itself; needs host. Empty: no single sign-on", false},
-	{"oidc-client-id", "OIDC_CLIENT_ID", "", "client ID of the manager at that provider; the redirect address is HOST/login/oidc/callback", false},
-	{"oidc-client-secret", "OIDC_CLIENT_SECRET", "", "secret of that client; empty: a public client", true},
-	{"oidc-groups-claim", "OIDC_GROUPS_CLAIM", "groups", "claim that has a person's groups", false},
-	{"oidc-scopes", "OIDC_SCOPES", "", "scopes to ask for, comma-separated; empty: openid, profile and email, and offline_access and groups if the provider offers them", false},
+	{"ssh-private-key", "SSH_PRIVATE_KEY", "", "private SSH key (PEM) for rescue systems; empty: an Ed25519 key is generated on first start", true},
+	{"password", "BASIC_AUTH_PASSWORD", "", "password for the console and the API; empty: generated in data-dir on first start", true},
+	{"oidc-issuer", "OIDC_ISSUER", "", "exact issuer URL of your OpenID Connect provider, for single sign-on (SSO); requires host. Empty: disabled", false},
+	{"oidc-client-id", "OIDC_CLIENT_ID", "", "OIDC client ID; the redirect URI is HOST/login/oidc/callback", false},
+	{"oidc-client-secret", "OIDC_CLIENT_SECRET", "", "OIDC client secret; empty: a public client", true},
+	{"oidc-groups-claim", "OIDC_GROUPS_CLAIM", "groups", "claim that lists a user's groups", false},
+	{"oidc-scopes", "OIDC_SCOPES", "", "scopes to request, comma-separated; empty: openid, profile and email, plus offline_access and groups if supported", false},
 	{"oidc-consent", "OIDC_CONSENT", "auto", "when logins send prompt=consent, which some providers need for a refresh token: auto, always or never", false},
-	{"oidc-domain", "OIDC_DOMAIN", "", "only people with a verified e-mail address of this domain may log in; for Google, only people of this Workspace", false},
-	{"hetzner-cloud-api-token", "HETZNER_CLOUD_API_TOKEN", "", "token of a Cloud project, to add an account at the start", true},
-	{"hetzner-webservice-user", "HETZNER_WEBSERVICE_USER", "", "user of the Robot webservice, to add an account at the start", false},
+	{"oidc-domain", "OIDC_DOMAIN", "", "allow only users with a verified email address in this domain; for Google, only users of this Workspace", false},
+	{"hetzner-cloud-api-token", "HETZNER_CLOUD_API_TOKEN", "", "API token of a Cloud project, to add an account at startup", true},
+	{"hetzner-webservice-user", "HETZNER_WEBSERVICE_USER", "", "Robot webservice user, to add an account at startup", false},
 	{"hetzner-webservice-password", "HETZNER_WEBSERVICE_PASSWORD", "", "password of the Robot webservice user", true},
-	{"talos-amd64-image-url", "TALOS_AMD64_IMAGE_URL", "", "image for amd64 servers, instead of the one from the image factory", false},
-	{"talos-arm64-image-url", "TALOS_ARM64_IMAGE_URL", "", "image for arm64 servers, instead of the one from the image factory", false},
-	{"image-via-manager", "IMAGE_VIA_MANAGER", "no", "whether servers get images from the manager, which downloads each once: yes or no. Needs a host that servers reach", false},
-	{"image-cache-size", "IMAGE_CACHE_SIZE", "5GB", "space for images in data-dir/images; when it is full, the least recently used are deleted", false},
-	{"robot-url", "ROBOT_URL", "https://robot-ws.your-server.de", "base address of the Robot webservice", false},
-	{"cloud-url", "HCLOUD_ENDPOINT", "https://api.hetzner.cloud/v1", "base address of the Cloud API", false},
-	{"factory-url", "FACTORY_URL", "https://factory.talos.dev", "base address of the Talos image factory", false},
-	{"sync-every", "SYNC_EVERY", "10m", "how often to read the servers of the accounts", false},
+	{"talos-amd64-image-url", "TALOS_AMD64_IMAGE_URL", "", "image for amd64 servers, instead of the one from the Image Factory", false},
+	{"talos-arm64-image-url", "TALOS_ARM64_IMAGE_URL", "", "image for arm64 servers, instead of the one from the Image Factory", false},
+	{"image-via-manager", "IMAGE_VIA_MANAGER", "no", "serve images from the manager, which downloads each once: yes or no. Servers must be able to reach host", false},
+	{"image-cache-size", "IMAGE_CACHE_SIZE", "5GB", "size limit for images in data-dir/images; the least recently used are evicted", false},
+	{"robot-url", "ROBOT_URL", "https://robot-ws.your-server.de", "base URL of the Robot webservice", false},
+	{"cloud-url", "HCLOUD_ENDPOINT", "https://api.hetzner.cloud/v1", "base URL of the Cloud API", false},
+	{"factory-url", "FACTORY_URL", "https://factory.talos.dev", "base URL of the Talos Image Factory", false},
+	{"sync-every", "SYNC_EVERY", "10m", "how often to sync servers from the accounts", false},
 	{"look-every", "LOOK_EVERY", "30s", "how often to check the nodes", false},
-	{"rescue-ssh-port", "RESCUE_SSH_PORT", "22", "port of SSH in the rescue system; only a simulator needs another one", false},
-	{"pace", "PACE", "1", "divides waiting times, but leaves timeouts at least 30s; only a simulator with a faster clock needs more than 1", false},
+	{"rescue-ssh-port", "RESCUE_SSH_PORT", "22", "SSH port of the rescue system; change it only for a simulator", false},
+	{"pace", "PACE", "1", "divisor for wait times; timeouts stay at least 30s. Change it only for a simulator with a faster clock", false},
 	{"history-keep", "HISTORY_KEEP", "8760h", "how long to keep events and finished operations with their logs; each server's last operation is always kept", false},
-	{"history-most", "HISTORY_MOST", "100000", "how many events and how many operations to keep at most", false},
-	{"audit-webhook", "AUDIT_WEBHOOK", "", "address that gets each entry of the audit log as JSON, like https://USER:PASSWORD@HOST/PATH; empty: none", true},
-	{"audit-syslog", "AUDIT_SYSLOG", "", "syslog server that gets each entry of the audit log: syslog+tls://HOST:6514 or syslog+tcp://HOST:601; empty: none", false},
+	{"history-most", "HISTORY_MOST", "100000", "maximum number of events, and of operations, to keep", false},
+	{"audit-webhook", "AUDIT_WEBHOOK", "", "URL that receives each audit log entry as JSON, like https://USER:PASSWORD@HOST/PATH; empty: none", true},
+	{"audit-syslog", "AUDIT_SYSLOG", "", "syslog server that receives each audit log entry: syslog+tls://HOST:6514 or syslog+tcp://HOST:601; empty: none", false},
 	{"drain", "DRAIN", "0s", "how long to keep serving after a shutdown signal while /readyz fails, so that a load balancer can stop sending requests", false},
 	{"log-format", "LOG_FORMAT", "text", "log format: text or json", false},
-	{"log-level", "LOG_LEVEL", "info", "how much to log: debug, info, warn or error", false},
+	{"log-level", "LOG_LEVEL", "info", "log level: debug, info, warn or error", false},
 }
 
 // Settings holds the validated settings.
@@ -203,7 +203,7 @@ func readSettingsFile(file string) (map[string]string, error) {
 	}
 	for name, value := range raw {
 		if !slices.ContainsFunc(List, func(s Setting) bool { return s.Name == name }) {
-			return nil, fleet.Errorf(fleet.Invalid, "settings file %s: there is no setting %q", file, name).
+			return nil, fleet.Errorf(fleet.Invalid, "settings file %s: unknown setting %q", file, name).
 				WithHint("`talos-manager serve --help` lists them")
 		}
 		if value != nil {
@@ -249,16 +249,16 @@ func parseSettings(values map[string]string) (Settings, error) {
 	s.SignOn = c.parseSignOn(s.URL)
 
 	if given := map[bool]int{true: 1}; given[s.SealKey != ""]+given[s.SealKeyFile != ""]+given[s.SealKeyCommand != ""] > 1 {
-		c.fail("seal-key", "seal-key, seal-key-file and seal-key-command say the same: choose one")
+		c.fail("seal-key", "seal-key, seal-key-file and seal-key-command are mutually exclusive")
 	}
 	if (s.TLSCert == "") != (s.TLSKey == "") {
-		c.fail("tls-key", "tls-cert and tls-key go together")
+		c.fail("tls-key", "tls-cert and tls-key must be set together")
 	}
 	if s.ACMEEmail != "" && (s.TLSCert != "" || !strings.HasPrefix(s.URL, "https://")) {
-		c.fail("acme-email", "it needs host as https://NAME, and no tls-cert")
+		c.fail("acme-email", "requires host as https://NAME, and no tls-cert")
 	}
 	if (s.RobotUser == "") != (s.RobotPass == "") {
-		c.fail("hetzner-webservice-user", "user and password go together")
+		c.fail("hetzner-webservice-user", "user and password must be set together")
 	}
 
 	if s.TLSCert != "" {
@@ -295,7 +295,7 @@ func (p *settingsParser) parseURL(name string) string {
 	}
 	u, err := url.Parse(v)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
-		p.fail(name, "%q is not an http or https address", v)
+		p.fail(name, "%q is not an http or https URL", v)
 	}
 	return v
 }
@@ -313,7 +313,7 @@ func (p *settingsParser) parseDatabaseURL() string {
 	switch p.values["db-adapter"] {
 	case "", "postgresql", "postgres":
 		if p.values["db-adapter"] != "" && address == "" {
-			p.fail("database-url", "db-adapter is %s, but no address is given", p.values["db-adapter"])
+			p.fail("database-url", "db-adapter is %s, but no URL is set", p.values["db-adapter"])
 		}
 	case "sqlite", "sqlite3":
 		return ""
@@ -321,7 +321,7 @@ func (p *settingsParser) parseDatabaseURL() string {
 		p.fail("db-adapter", "%q is neither sqlite nor postgresql", p.values["db-adapter"])
 	}
 	if address != "" && !strings.HasPrefix(address, "postgres://") && !strings.HasPrefix(address, "postgresql://") {
-		p.fail("database-url", "it does not begin with postgres://")
+		p.fail("database-url", "must start with postgres://")
 	}
 	return address
 }
@@ -339,7 +339,7 @@ func (p *settingsParser) parseNetworks(name string) []netip.Prefix {
 		}
 		prefix, err := netip.ParsePrefix(part)
 		if err != nil {
-			p.fail(name, "%q is no network", part)
+			p.fail(name, "%q is not a valid address or CIDR", part)
 		}
 		out = append(out, prefix)
 	}
@@ -357,7 +357,7 @@ func (p *settingsParser) parseDuration(name string, minimum time.Duration) time.
 func (p *settingsParser) parseNumber(name string, minimum, maximum float64) float64 {
 	n, err := strconv.ParseFloat(p.values[name], 64)
 	if err != nil || n < minimum || n > maximum {
-		p.fail(name, "%q is no number from %g to %g", p.values[name], minimum, maximum)
+		p.fail(name, "%q is not a number from %g to %g", p.values[name], minimum, maximum)
 	}
 	return n
 }
@@ -373,7 +373,7 @@ func (p *settingsParser) parseByteSize(name string, minimum int64) int64 {
 	}
 	n, err := strconv.ParseInt(text, 10, 64)
 	if err != nil || n <= 0 || n > math.MaxInt64/unit || n*unit < minimum {
-		p.fail(name, "%q is no amount of at least %d MB, like 5GB", p.values[name], minimum/1e6)
+		p.fail(name, "%q is not a size of at least %d MB, like 5GB", p.values[name], minimum/1e6)
 		return 0
 	}
 	return n * unit
@@ -381,7 +381,7 @@ func (p *settingsParser) parseByteSize(name string, minimum int64) int64 {
 
 func (p *settingsParser) parseEnum(name string, allowed ...string) string {
 	if !slices.Contains(allowed, p.values[name]) {
-		p.fail(name, "%q is none of %s", p.values[name], strings.Join(allowed, ", "))
+		p.fail(name, "%q is not one of %s", p.values[name], strings.Join(allowed, ", "))
 	}
 	return p.values[name]
 }

@@ -29,15 +29,15 @@ func (p *settingsParser) parseSignOn(managerURL string) signon.Config {
 
 	switch err := signon.CheckIssuer(c.Issuer); {
 	case c.Issuer == "" || c.ClientID == "":
-		p.fail("oidc-client-id", "oidc-issuer and oidc-client-id go together")
+		p.fail("oidc-client-id", "oidc-issuer and oidc-client-id must be set together")
 	case err != nil:
 		p.fail("oidc-issuer", "%v", err)
 	case managerURL == "":
-		p.fail("host", "single sign-on needs it: the provider sends people back there")
+		p.fail("host", "required for the SSO redirect URI")
 	case c.Issuer == signon.Google && c.Domain == "":
-		p.fail("oidc-domain", "without it, every Google account could log in")
+		p.fail("oidc-domain", "required, or any Google account could log in")
 	case strings.ContainsAny(c.Domain, "@, "):
-		p.fail("oidc-domain", "%q is not one domain", c.Domain)
+		p.fail("oidc-domain", "%q is not a single domain", c.Domain)
 	}
 	return c
 }

@@ -119,7 +119,7 @@ func (h *Handler) claimConfig(ctx context.Context, req request) ([]byte, store.C
 		}
 	}
 
-	return nil, store.ConfigCode{}, fleet.Errorf(fleet.Unavailable, "what the config is made of changes faster than it can be made")
+	return nil, store.ConfigCode{}, fleet.Errorf(fleet.Unavailable, "the config's inputs keep changing while it is rendered")
 }
 
 // maxRenderAttempts limits the retries when records change while a config is rendered.
@@ -153,7 +153,7 @@ func (h *Handler) render(ctx context.Context, configCode store.ConfigCode) (*ren
 // recordServed consumes the code and records the event. After it succeeds, the config must be sent.
 func (h *Handler) recordServed(ctx context.Context, req request, rendered *renderedConfig) error {
 	err := h.Store.MarkConfigServed(ctx, store.ServedConfig{
-		CodeID: rendered.code.ID, ServerID: rendered.code.ServerID, Stamp: rendered.stamp, At: h.Now(), Source: req.source, Text: "config handed over to UUID " + req.uuid + " at " + req.source,
+		CodeID: rendered.code.ID, ServerID: rendered.code.ServerID, Stamp: rendered.stamp, At: h.Now(), Source: req.source, Text: "config delivered to UUID " + req.uuid + " at " + req.source,
 	})
 	if err == nil {
 		rendered.served.Store(true)
@@ -164,14 +164,14 @@ func (h *Handler) recordServed(ctx context.Context, req request, rendered *rende
 // recordServedAgain records a repeated fetch.
 func (h *Handler) recordServedAgain(ctx context.Context, req request, rendered *renderedConfig) error {
 	return h.Store.MarkConfigServedAgain(ctx, store.ServedConfig{
-		CodeID: rendered.code.ID, ServerID: rendered.code.ServerID, At: h.Now(), Source: req.source, Text: "config handed over once more to UUID " + req.uuid + " at " + req.source,
+		CodeID: rendered.code.ID, ServerID: rendered.code.ServerID, At: h.Now(), Source: req.source, Text: "config delivered again to UUID " + req.uuid + " at " + req.source,
 	})
 }
 
 // findCode looks up the install's record by the one-time code, or by UUID if the request has none.
 func (h *Handler) findCode(ctx context.Context, req request) (store.ConfigCode, error) {
 	if req.uuid == "" {
-		return store.ConfigCode{}, &rejection{http.StatusForbidden, "no UUID given"}
+		return store.ConfigCode{}, &rejection{http.StatusForbidden, "the request has no UUID"}
 	}
 	var configCode store.ConfigCode
 	var err error
@@ -200,7 +200,7 @@ func (h *Handler) findCodeByUUID(ctx context.Context, uuid string) (store.Config
 	case len(active) > 1:
 		return store.ConfigCode{}, &rejection{http.StatusForbidden, "two machines with this UUID are being installed"}
 	}
-	return store.ConfigCode{}, fleet.Errorf(fleet.NotFound, "no install waits for UUID %s", uuid)
+	return store.ConfigCode{}, fleet.Errorf(fleet.NotFound, "no install is waiting for UUID %s", uuid)
 }
 
 // noMatchError distinguishes a wrong code from a server that may get its config later.
@@ -214,15 +214,15 @@ func noMatchError(req request) error {
 func (h *Handler) checkRequest(ctx context.Context, req request, configCode store.ConfigCode) error {
 	switch {
 	case req.uuid != configCode.UUID:
-		return &rejection{http.StatusForbidden, "its UUID is " + req.uuid + ", the install's is " + configCode.UUID}
+		return &rejection{http.StatusForbidden, "its UUID is " + req.uuid + ", but the install expects " + configCode.UUID}
 	case !configCode.ServedAt.IsZero() && (configCode.ServedTo != req.source || h.Now().Sub(configCode.ServedAt) < minRefetchDelay):
-		return &rejection{http.StatusForbidden, "the config was handed over at " + configCode.ServedAt.UTC().Format(time.DateTime) + " already, to " + cmp.Or(configCode.ServedTo, "another address")}
+		return &rejection{http.StatusForbidden, "the config was already delivered at " + configCode.ServedAt.UTC().Format(time.DateTime) + " to " + cmp.Or(configCode.ServedTo, "another address")}
 	case configCode.FetchesExhausted():
-		return &rejection{http.StatusForbidden, fmt.Sprintf("it fetched its config already and asks again: it cannot use it (%d requests)", configCode.Attempts)}
+		return &rejection{http.StatusForbidden, fmt.Sprintf("it already fetched its config and keeps requesting it, so it cannot use it (%d requests)", configCode.Attempts)}
 	case h.Now().After(configCode.ExpiresAt):
-		return &rejection{http.StatusForbidden, "the install's window ended at " + configCode.ExpiresAt.UTC().Format(time.DateTime)}
+		return &rejection{http.StatusForbidden, "the install window expired at " + configCode.ExpiresAt.UTC().Format(time.DateTime)}
 	case req.code == "" && !configCode.NoCode:
-		return &rejection{http.StatusForbidden, "it brings no one-time code"}
+		return &rejection{http.StatusForbidden, "the request has no one-time code"}
 	case req.code == "":
 		return h.checkSource(ctx, req, configCode)
 	}
@@ -240,7 +240,7 @@ func (h *Handler) checkSource(ctx context.Context, req request, configCode store
 	}
 	source, err := netip.ParseAddr(req.source)
 	if err != nil {
-		return &rejection{http.StatusForbidden, "its address cannot be read"}
+		return &rejection{http.StatusForbidden, "its source address is invalid"}
 	}
 	if v4, err := netip.ParseAddr(s.IPv4); err == nil && v4 == source {
 		return nil

@@ -14,7 +14,7 @@ import (
 func (h *Handler) reject(ctx context.Context, w http.ResponseWriter, req request, configCode store.ConfigCode, err error) {
 	rej, expected := err.(*rejection)
 	if !expected {
-		rej = &rejection{http.StatusServiceUnavailable, "the config cannot be made: " + err.Error()}
+		rej = &rejection{http.StatusServiceUnavailable, "cannot render the config: " + err.Error()}
 	}
 	var recordErr error
 	if configCode.ID != "" {

@@ -58,7 +58,7 @@ func (h *Handler) recordUnexpectedRequest(ctx context.Context, serverID, source 
 
 	newest, err := h.Store.AddEventOncePer(ctx, eventInterval, fleet.Event{
 		At: now, Actor: "talos-manager", Verb: fleet.ConfigRequestVerb, Subject: "server", TargetID: s.ID,
-		Text: s.Ref() + " asks for a machine config from " + source + ", and gets none. " + s.ConfigRequestAdvice().Text,
+		Text: s.Ref() + " requested a machine config from " + source + ", which was denied. " + s.ConfigRequestAdvice().Text,
 	})
 	if err != nil {
 		return err

@@ -42,7 +42,7 @@ func (a ACME) TLSConfig() *tls.Config {
 	w := certWarner{acme: a}
 	config.GetCertificate = func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 		if backoff.detectProbe(hello) {
-			return nil, errors.New("a probe gets no certificate")
+			return nil, errors.New("no certificate is served to a probe")
 		}
 		c, err := m.GetCertificate(hello)
 		if !strings.EqualFold(hello.ServerName, a.Host) || slices.Equal(hello.SupportedProtos, []string{acme.ALPNProto}) {
@@ -79,9 +79,9 @@ func (w *certWarner) warnIfNeeded(c *tls.Certificate, err error) {
 		return
 	}
 	w.lastWarned = time.Now()
-	hint := "port 443 of the host must lead here, and its name to this address"
+	hint := "check that the host name resolves to this address and that port 443 reaches the manager"
 	if refusal, ok := errors.AsType[*acme.Error](err); ok && strings.HasSuffix(refusal.ProblemType, ":externalAccountRequired") {
-		hint = "set acme-eab-key-id and acme-eab-hmac-key, as your account at the authority shows them"
+		hint = "set acme-eab-key-id and acme-eab-hmac-key to the values from your CA account"
 	}
 	if err != nil {
 		w.acme.Log.Error("there is no certificate for the web page", "host", w.acme.Host, "authority", w.acme.Directory, "error", err, "hint", hint)

@@ -113,10 +113,10 @@ func (b *validationBackoff) checkAllowed(ctx context.Context) error {
 	}
 
 	if !b.reachesSelf(ctx) {
-		return fmt.Errorf("port 443 of %s does not lead to this manager: the authority is asked again when it does, or at %s", b.host, last.Add(maxBackoff).Format(time.TimeOnly))
+		return fmt.Errorf("port 443 of %s does not reach this manager: retrying the CA when it does, or at %s", b.host, last.Add(maxBackoff).Format(time.TimeOnly))
 	}
 	if next := last.Add(backoffAfter(len(failures))); time.Now().Before(next) {
-		return fmt.Errorf("the authority could not validate %s %d times within an hour: it is asked again at %s", b.host, len(failures), next.Format(time.TimeOnly))
+		return fmt.Errorf("the CA failed to validate %s %d times within an hour: retrying at %s", b.host, len(failures), next.Format(time.TimeOnly))
 	}
 	return nil
 }

@@ -117,8 +117,8 @@ func OnPanic(log *slog.Logger, next http.Handler, respond func(http.ResponseWrit
 func WithBrowserSecurity(next http.Handler) http.Handler {
 	csrf := http.NewCrossOriginProtection()
 	csrf.SetDenyHandler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		http.Error(w, "A page of another site sent this request, so nothing was done.\n"+
-			"If it was a page of Talos Manager, the proxy in front of it changes the Host header: it must forward the browser's header unchanged.", http.StatusForbidden)
+		http.Error(w, "Cross-origin request blocked. Nothing was changed.\n"+
+			"If it came from the Talos Manager console, a proxy is rewriting the Host header. Configure it to forward the header unchanged.", http.StatusForbidden)
 	}))
 	protected := csrf.Handler(next)
 	headers := map[string][]string{ // shared by all responses

@@ -136,13 +136,13 @@ func (s *Server) audit(ctx context.Context, entry auditEntry) {
 // Seal encrypts the passphrase of a new disk.
 func (s *Server) Seal(ctx context.Context, in *kms.Request) (*kms.Response, error) {
 	if len(in.GetData()) != passphraseSize {
-		return nil, status.Errorf(codes.InvalidArgument, "a passphrase has %d bytes", passphraseSize)
+		return nil, status.Errorf(codes.InvalidArgument, "the passphrase must be %d bytes", passphraseSize)
 	}
 	m, uuid, err := s.authorize(ctx, in.GetNodeUuid(), "disk.seal")
 	if err != nil {
 		return nil, err
 	}
-	s.audit(ctx, auditEntry{m, "disk.seal", "a disk of " + m.Name + " was encrypted with a key of the manager"})
+	s.audit(ctx, auditEntry{m, "disk.seal", "a disk of " + m.Name + " was encrypted with a key from the manager"})
 	return &kms.Response{Data: s.Box.Seal(in.GetData(), uuid)}, nil
 }
 
@@ -154,10 +154,10 @@ func (s *Server) Unseal(ctx context.Context, in *kms.Request) (*kms.Response, er
 	}
 	plain, err := s.Box.Open(in.GetData(), uuid)
 	if err != nil {
-		s.audit(ctx, auditEntry{m, "disk.refuse", "a disk of " + m.Name + " was not opened: it was encrypted for another server, or by another manager"})
-		return nil, status.Error(codes.InvalidArgument, "it was not sealed here for this server")
+		s.audit(ctx, auditEntry{m, "disk.refuse", "a disk of " + m.Name + " was not unlocked: it was encrypted for another server, or by another manager"})
+		return nil, status.Error(codes.InvalidArgument, "not sealed by this manager for this server")
 	}
-	s.audit(ctx, auditEntry{m, "disk.open", "a disk of " + m.Name + " was opened"})
+	s.audit(ctx, auditEntry{m, "disk.open", "a disk of " + m.Name + " was unlocked"})
 	return &kms.Response{Data: plain}, nil
 }
 
@@ -171,7 +171,7 @@ func (s *Server) authorize(ctx context.Context, uuid, action string) (m Machine,
 		s.refreshAfterMiss(ctx, cachedAt)
 		refreshedAt := cachedAt
 		if matches, refreshedAt = s.lookupUUID(uuid); stale && refreshedAt.Equal(cachedAt) {
-			return m, uuid, status.Error(codes.Unavailable, "the manager's database has not answered for too long")
+			return m, uuid, status.Error(codes.Unavailable, "the manager's database has been unreachable for too long")
 		}
 	}
 	for _, m := range matches {
@@ -181,7 +181,7 @@ func (s *Server) authorize(ctx context.Context, uuid, action string) (m Machine,
 	}
 	if len(matches) == 0 {
 		s.Log.Warn("an unknown machine asks to open a disk", "uuid", uuid, "from", from)
-		return m, uuid, status.Error(codes.PermissionDenied, "no server of a cluster has this UUID")
+		return m, uuid, status.Error(codes.PermissionDenied, "no assigned server has this UUID")
 	}
 	s.Log.Warn("a server wants a disk opened from an address that is not its own", "server", matches[0].Name, "from", from)
 	s.mu.Lock()

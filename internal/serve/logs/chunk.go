@@ -50,7 +50,7 @@ func (h *header) appendTo(out []byte) []byte {
 	return le.AppendUint32(le.AppendUint32(le.AppendUint32(out, h.lines), h.rawSize), h.compressedSize)
 }
 
-var errInvalidChunk = errors.New("no piece of a log")
+var errInvalidChunk = errors.New("invalid log chunk")
 
 func parseHeader(b []byte) (h header, err error) {
 	le := binary.LittleEndian

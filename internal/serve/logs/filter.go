@@ -58,7 +58,7 @@ func (f *Filter) compile() (*matcher, error) {
 	if f.Level != "" && f.Level != Levels[0] {
 		i := slices.Index(Levels, f.Level)
 		if i < 0 {
-			return nil, fleet.Errorf(fleet.Invalid, "level %q is none of %s", f.Level, strings.Join(Levels, ", "))
+			return nil, fleet.Errorf(fleet.Invalid, "level %q is not one of %s", f.Level, strings.Join(Levels, ", "))
 		}
 		m.levels = slices.Concat(Levels[i:], errorLevels)
 	}
@@ -66,7 +66,7 @@ func (f *Filter) compile() (*matcher, error) {
 	m.text = []byte(f.Text)
 	if f.Regexp != "" {
 		if f.Text != "" {
-			return nil, fleet.Errorf(fleet.Invalid, "a text and a regular expression do not go together")
+			return nil, fleet.Errorf(fleet.Invalid, "text and regular expression filters are mutually exclusive")
 		}
 		re, err := regexp.Compile(f.Regexp)
 		if err != nil {

@@ -53,7 +53,7 @@ type DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error
 func NewForwarder(address string, client *http.Client, dial DialFunc, log *slog.Logger) (*Forwarder, error) {
 	u, err := url.Parse(address)
 	if err != nil || u.Host == "" {
-		return nil, fleet.Errorf(fleet.Invalid, "it is no address")
+		return nil, fleet.Errorf(fleet.Invalid, "not a valid URL")
 	}
 	f := &Forwarder{Name: u.Redacted(), log: log}
 	switch u.Scheme {
@@ -66,7 +66,7 @@ func NewForwarder(address string, client *http.Client, dial DialFunc, log *slog.
 	case "tcp", "udp":
 		f.target = &socketTarget{network: u.Scheme, addr: u.Host, dial: dial, format: formatTalos}
 	default:
-		return nil, fleet.Errorf(fleet.Invalid, "%q is none of http, https, tcp, udp, syslog+tcp and syslog+udp", u.Scheme)
+		return nil, fleet.Errorf(fleet.Invalid, "%q is not one of http, https, tcp, udp, syslog+tcp or syslog+udp", u.Scheme)
 	}
 	if _, isLoki := f.target.(*loki); !isLoki && u.Port() == "" {
 		return nil, fleet.Errorf(fleet.Invalid, "%s has no port", u.Redacted())
@@ -149,7 +149,7 @@ func (f *Forwarder) sendWithRetry(ctx context.Context, lines []Line) {
 }
 
 func statusError(status int, text []byte) error {
-	err := fmt.Errorf("it answers %d: %.200s", status, text)
+	err := fmt.Errorf("HTTP %d: %.200s", status, text)
 	if status >= 400 && status < 500 && status != http.StatusTooManyRequests && status != http.StatusRequestTimeout {
 		return &rejectedError{err.Error()}
 	}

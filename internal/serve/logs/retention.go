@@ -36,7 +36,7 @@ func (s *Store) ensureSpace(size int64) error {
 			return nil
 		}
 		if !s.evictOne() {
-			return fleet.Errorf(fleet.Exhausted, "keep logs of nodes: the disk of %s has only %d MB left", s.Dir, free>>20)
+			return fleet.Errorf(fleet.Exhausted, "store node logs: the disk of %s has only %d MB left", s.Dir, free>>20)
 		}
 	}
 }

@@ -156,7 +156,7 @@ func (s *Store) add(key string, first, last int64, lines int, text []byte) {
 	}
 	if s.unflushedBytes.Add(int64(len(text))) > maxUnflushedBytes {
 		s.unflushedBytes.Add(-int64(len(text)))
-		s.recordLoss(lines, "the disk does not keep up")
+		s.recordLoss(lines, "the disk cannot keep up")
 		return
 	}
 	s.mu.RLock()
@@ -303,7 +303,7 @@ func (s *Store) appendToFile(f *file, text []byte) error {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("keep logs of nodes: %w", err)
+		return fmt.Errorf("store node logs: %w", err)
 	}
 	if f.dirty {
 		err = out.Truncate(f.size)
@@ -318,7 +318,7 @@ func (s *Store) appendToFile(f *file, text []byte) error {
 	if f.size == 0 {
 		err = errors.Join(err, os.Remove(f.path))
 	}
-	return fmt.Errorf("keep logs of nodes: %w", err)
+	return fmt.Errorf("store node logs: %w", err)
 }
 
 // compactOrFinish compacts a file whose chunks are small, and finishes it unless it then has room for more.

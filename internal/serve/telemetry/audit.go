@@ -9,7 +9,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/manage/audit"
 )
 
-var auditUnsentDesc = newDesc("audit_entries_unsent", "Entries of the audit log that a receiver has not taken yet.", "receiver")
+var auditUnsentDesc = newDesc("audit_entries_unsent", "Audit log entries not yet delivered to a receiver.", "receiver")
 
 // auditCollector reads how far the receivers of the audit log are behind.
 type auditCollector struct{ forwarder *audit.Forwarder }

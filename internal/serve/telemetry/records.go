@@ -20,19 +20,19 @@ func newDesc(name, help string, labels ...string) *prometheus.Desc {
 }
 
 var (
-	activeOperationsDesc = newDesc("operations_active", "Operations that run, wait or ask.", "kind", "state")
-	serversDesc          = newDesc("servers", "Servers, by how they do.", "condition")
-	nodeReadyDesc        = newDesc("node_ready", "Whether a node is Ready in Kubernetes. Servers that are not installed yet are none.", "cluster", "node", "role")
-	clusterConditionDesc = newDesc("cluster_condition", "How a cluster does; always 1.", "cluster", "condition")
-	clusterTroublesDesc  = newDesc("cluster_troubles", "What is not well with a cluster now. The urgent ones keep it or a node from working.", "cluster", "urgent")
+	activeOperationsDesc = newDesc("operations_active", "Operations that are running, waiting or need input.", "kind", "state")
+	serversDesc          = newDesc("servers", "Number of servers by condition.", "condition")
+	nodeReadyDesc        = newDesc("node_ready", "Whether a node is Ready in Kubernetes. Excludes servers that are not installed yet.", "cluster", "node", "role")
+	clusterConditionDesc = newDesc("cluster_condition", "Current condition of a cluster; always 1.", "cluster", "condition")
+	clusterTroublesDesc  = newDesc("cluster_troubles", "Open problems of a cluster. Urgent ones impair the cluster or a node.", "cluster", "urgent")
 	clusterStaleDesc     = newDesc("cluster_state_stale", "Whether the metrics of a cluster and its nodes show only the last known state.", "cluster")
 	databaseWritableDesc = newDesc("database_writable", "Whether this replica can write to the database.")
-	caExpiryDesc         = newDesc("certificate_authority_expiry_timestamp_seconds", "When a certificate authority of a cluster ends.", "cluster", "authority")
-	lastBackupDesc       = newDesc("cluster_backup_last_timestamp_seconds", "When etcd of a cluster was last backed up.", "cluster")
-	backupDueDesc        = newDesc("cluster_backup_due_timestamp_seconds", "When the next backup of a cluster is due by its plan, or since when.", "cluster")
-	accountUpDesc        = newDesc("account_up", "Whether the last look at an account went well.", "account")
-	callsLeftDesc        = newDesc("provider_calls_left", "How many calls of a group an account can make now.", "account", "group")
-	callsLimitDesc       = newDesc("provider_calls_limit", "How many calls of a group an account can make at most.", "account", "group")
+	caExpiryDesc         = newDesc("certificate_authority_expiry_timestamp_seconds", "Expiry time of a cluster CA.", "cluster", "authority")
+	lastBackupDesc       = newDesc("cluster_backup_last_timestamp_seconds", "Time of a cluster's last etcd backup.", "cluster")
+	backupDueDesc        = newDesc("cluster_backup_due_timestamp_seconds", "Time at which a cluster's next scheduled backup is or was due.", "cluster")
+	accountUpDesc        = newDesc("account_up", "Whether the last check of an account succeeded.", "account")
+	callsLeftDesc        = newDesc("provider_calls_left", "Remaining API calls of an account in a rate limit group.", "account", "group")
+	callsLimitDesc       = newDesc("provider_calls_limit", "Maximum API calls of an account in a rate limit group.", "account", "group")
 )
 
 // Describe implements prometheus.Collector.

@@ -37,10 +37,10 @@ func New(ctx context.Context, version string, m *manage.Manager, forwarder *audi
 			Namespace: namespace, Name: "panics_total", Help: "Panics that this replica has recovered from.",
 		}),
 		ended: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Namespace: namespace, Name: "operations_ended_total", Help: "Operations that ended since the start of the program, by kind and by how they ended.",
+			Namespace: namespace, Name: "operations_ended_total", Help: "Operations finished since the process started, by kind and final state.",
 		}, []string{"kind", "state"}),
 		steps: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Namespace: namespace, Name: "operation_step_duration_seconds", Help: "How long steps of operations took that succeeded.",
+			Namespace: namespace, Name: "operation_step_duration_seconds", Help: "Duration of successful operation steps.",
 			Buckets: []float64{0.1, 1, 5, 15, 60, 180, 600, 1800, 7200},
 		}, []string{"kind", "step"}),
 	}
@@ -50,7 +50,7 @@ func New(ctx context.Context, version string, m *manage.Manager, forwarder *audi
 		}
 	}
 	build := prometheus.NewGauge(prometheus.GaugeOpts{
-		Namespace: namespace, Name: "build_info", Help: "The version of the program; always 1.", ConstLabels: prometheus.Labels{"version": version},
+		Namespace: namespace, Name: "build_info", Help: "Version of the binary; always 1.", ConstLabels: prometheus.Labels{"version": version},
 	})
 	build.Set(1)
 	registry := prometheus.NewRegistry()

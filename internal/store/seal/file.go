@@ -27,7 +27,7 @@ func LoadOrCreate(path string) (*Box, error) {
 		return box, err
 	}
 	if err := createKeyFile(path); err != nil && !errors.Is(err, fs.ErrExist) {
-		return nil, fmt.Errorf("make the key file: %w", err)
+		return nil, fmt.Errorf("create the key file: %w", err)
 	}
 	return Load(path)
 }
@@ -44,8 +44,8 @@ func Load(path string) (*Box, error) {
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrPermission) {
 		return nil, fleet.Errorf(fleet.Invalid, "read the key file: %w", err).
-			WithHint("let the user that runs talos-manager read it. In the data folder: chown --reference=%s %s. "+
-				"If it is mounted, name an fsGroup (Kubernetes) or its uid (Docker). With systemd, LoadCredential hands it over", filepath.Dir(path), path)
+			WithHint("make it readable by the user that runs talos-manager. In the data directory: chown --reference=%s %s. "+
+				"If it is mounted, set an fsGroup (Kubernetes) or uid (Docker). With systemd, use LoadCredential", filepath.Dir(path), path)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read the key file: %w", err)
@@ -63,7 +63,7 @@ func checkPermissions(path string, mode fs.FileMode, chmod func(string, fs.FileM
 	if !isWorldAccessible(mode) || chmod(path, mode) != nil { // a no-op chmod tests whether we could
 		return nil
 	}
-	return fleet.Errorf(fleet.Refused, "key file %s can be read by everybody (mode %04o)", path, mode.Perm()).
+	return fleet.Errorf(fleet.Refused, "key file %s is world-readable (mode %04o)", path, mode.Perm()).
 		WithHint("chmod 600 %s. If the manager runs as another user, make that user its owner", path)
 }
 

@@ -49,8 +49,8 @@ func ParseKey(text string) (Key, error) {
 			return Key{bytes: [chacha20poly1305.KeySize]byte(raw)}, nil
 		}
 	}
-	return Key{}, fleet.Errorf(fleet.Invalid, "a key is 32 bytes in base64 or hex; this is neither (%d characters)", len(text)).
-		WithHint("make one with `openssl rand -base64 32`, or write %s and a sentence of at least %d characters", passphrasePrefix, minPassphraseLength)
+	return Key{}, fleet.Errorf(fleet.Invalid, "a key must be 32 bytes in base64 or hex (got %d characters)", len(text)).
+		WithHint("generate one with `openssl rand -base64 32`, or use %s followed by at least %d characters", passphrasePrefix, minPassphraseLength)
 }
 
 // ParseBox parses one or more keys separated by commas or newlines; the first is the sealing key. It skips empty lines and
@@ -70,7 +70,7 @@ func ParseBox(text string) (*Box, error) {
 		}
 	}
 	if len(keys) == 0 {
-		return nil, fleet.Errorf(fleet.Invalid, "no key given").WithHint("make one with `openssl rand -base64 32`")
+		return nil, fleet.Errorf(fleet.Invalid, "no key specified").WithHint("generate one with `openssl rand -base64 32`")
 	}
 	return NewBox(keys[0], keys[1:]...), nil
 }

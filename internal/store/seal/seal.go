@@ -106,19 +106,19 @@ func (b *Box) Seal(plain []byte, storedAt string) []byte {
 func (b *Box) Open(sealed []byte, storedAt string) ([]byte, error) {
 	id, err := KeyIDOf(sealed)
 	if err != nil {
-		return nil, fmt.Errorf("open %s: %w", storedAt, err)
+		return nil, fmt.Errorf("decrypt %s: %w", storedAt, err)
 	}
 	key, ok := b.findOrReloadKey(id)
 	if !ok {
-		return nil, fleet.Errorf(fleet.Invalid, "open %s: it was sealed with key %s, which is not among the given keys (%s)",
+		return nil, fleet.Errorf(fleet.Invalid, "decrypt %s: it was encrypted with key %s, which is not a configured key (%s)",
 			storedAt, id, strings.Join(b.keyIDs(), ", ")).
-			WithHint("give key %s as well: as a further line of the key file, or after a comma in the setting", id)
+			WithHint("add key %s as another line of the key file, or after a comma in the setting", id)
 	}
 	header, rest := sealed[:headerSize], sealed[headerSize:]
 	nonce, ciphertext := rest[:chacha20poly1305.NonceSizeX], rest[chacha20poly1305.NonceSizeX:]
 	plain, err := key.aead().Open(nil, nonce, ciphertext, associatedData(header, storedAt))
 	if err != nil {
-		return nil, fleet.Errorf(fleet.Internal, "open %s: the value was changed, or belongs to another place (key %s)", storedAt, id).
+		return nil, fleet.Errorf(fleet.Internal, "decrypt %s: the value was modified, or belongs to another record (key %s)", storedAt, id).
 			WithHint("restore this record from a backup, or enter the secret again")
 	}
 	return plain, nil
@@ -133,10 +133,10 @@ func (b *Box) UsesCurrentKey(sealed []byte) bool {
 // KeyIDOf returns the ID of the key that a sealed value needs.
 func KeyIDOf(sealed []byte) (string, error) {
 	if len(sealed) < minSize {
-		return "", fleet.Errorf(fleet.Internal, "not a sealed value: %d bytes are too few", len(sealed))
+		return "", fleet.Errorf(fleet.Internal, "invalid encrypted value: only %d bytes", len(sealed))
 	}
 	if sealed[0] != version {
-		return "", fleet.Errorf(fleet.Internal, "not a sealed value of version %d: the first byte is %d", version, sealed[0])
+		return "", fleet.Errorf(fleet.Internal, "not an encrypted value of version %d: the first byte is %d", version, sealed[0])
 	}
 	return fmt.Sprintf("%x", sealed[1:headerSize]), nil
 }

@@ -34,7 +34,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: manager
-          image: {{ required "set image: the one that you have built and pushed" .Values.image | quote }}
+          image: {{ required "set image: the image that you built and pushed" .Values.image | quote }}
           {{- if .Values.restore }}
           args: [backup, restore, "-"]
           stdin: true
@@ -55,7 +55,7 @@ spec:
             - {name: {{ $name }}, value: {{ $value | quote }}}
             {{- end }}
           envFrom:
-            - secretRef: {name: {{ required "set secret: the name of one with BASIC_AUTH_PASSWORD and, for several replicas, DATABASE_URL and SEAL_KEY" .Values.secret }}}
+            - secretRef: {name: {{ required "set secret: the name of a Secret with BASIC_AUTH_PASSWORD and, for several replicas, DATABASE_URL and SEAL_KEY" .Values.secret }}}
           ports:
             - {name: http, containerPort: 8080}
           {{- if not .Values.restore }}
