@@ -16,10 +16,10 @@ import (
 func (p *program) serverAccept() *cobra.Command {
 	var dryRun bool
 	cmd := &cobra.Command{
-		Use: "accept SERVER...", Short: "Save what nodes run as patches",
-		Long: `Save the differences between what nodes run and their settings as patches. No node changes. If all nodes of the cluster
-or role run the same, the patch goes into that layer, else into the server's. The manager first checks that the patched
-settings match the nodes exactly.
+		Use: "accept SERVER...", Short: "Accept config drift: save the running config as patches",
+		Long: `Save the differences between the running and the saved machine config as patches. Nodes are not changed.
+Drift that all nodes of a cluster or role share goes into that layer, and other drift into the server's layer. The
+manager first verifies that the result matches the nodes exactly.
 
 To change the nodes instead, use "server apply".`,
 		Example: "  talos-manager server accept worker-1 --dry-run\n  talos-manager server accept worker-1 --layer server", Args: expectArgs("SERVER..."),
@@ -57,21 +57,21 @@ To change the nodes instead, use "server apply".`,
 
 func (p *program) writeAccepted(t *term.Table, accepted client.Accepted, dryRun bool) {
 	t.Field("server", accepted.Server.Name)
-	t.Block("its node differs", strings.Join(accepted.Settings, "\n"))
-	t.Block("differences that remain", strings.Join(accepted.Left, "\n"))
+	t.Block("config drift", strings.Join(accepted.Settings, "\n"))
+	t.Block("remaining drift", strings.Join(accepted.Left, "\n"))
 	switch {
 	case len(accepted.Patches) > 0:
 	case len(accepted.Left) > 0:
 		t.Field("accepted", "nothing")
 		return
 	default:
-		t.Field("accepted", "nothing: it runs what its settings say")
+		t.Field("accepted", "nothing: the node has no config drift")
 		return
 	}
 
 	layer, suffix := accepted.Layers[0], ""
 	if layer.Nodes > 1 {
-		suffix = fmt.Sprintf(", for %d nodes that run the same", layer.Nodes)
+		suffix = fmt.Sprintf(", for %d nodes with the same drift", layer.Nodes)
 	}
 	label := "saved in"
 	if dryRun {

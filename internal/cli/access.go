@@ -20,15 +20,15 @@ import (
 )
 
 func (p *program) clusterAccess() *cobra.Command {
-	return p.newGroupCommand("access", "Issued talosconfigs and kubeconfigs, and when they expire",
-		`The talosconfigs and kubeconfigs issued for a cluster. Each works until it expires. You cannot revoke one, only all,
-with a CA rotation ("cluster rotate-ca"). People need no such file: see "cluster kubeconfig --login" and "talosctl".`,
+	return p.newGroupCommand("access", "List and renew issued talosconfigs and kubeconfigs",
+		`Issued talosconfigs and kubeconfigs are valid until they expire. They cannot be revoked individually:
+"cluster rotate-ca" revokes all of them. For short-lived credentials, see "cluster kubeconfig --login" and "talosctl".`,
 		accessList.build(p), p.accessRemaining(), p.accessInfo(), p.accessRenew())
 }
 
 var accessList = listCommand[client.Access]{
 	Use:     "list CLUSTER",
-	Short:   "List who has a talosconfig or kubeconfig of a cluster",
+	Short:   "List a cluster's issued talosconfigs and kubeconfigs",
 	Example: "  talos-manager cluster access list prod",
 	Names:   clusterNames,
 	ListIn:  (*client.Client).Accesses,
@@ -39,17 +39,17 @@ var accessList = listCommand[client.Access]{
 	Write: func(t *term.Table, all []client.Access) {
 		t.Header("FOR", "OPENS", "AS", "ENDS", "FETCHED BY")
 		for _, a := range all {
-			t.Row(a.For, a.Opens, strings.Join(a.As, ", "), formatExpiry(a.Until), a.By)
+			t.Row(a.For, a.Opens, strings.Join(a.As, ", "), formatExpiry(t, a.Until), a.By)
 		}
 	},
 }
 
 // formatExpiry formats an expiry date and notes if it is near or past.
-func formatExpiry(at time.Time) string {
+func formatExpiry(t *term.Table, at time.Time) string {
 	day, remaining := at.Local().Format(time.DateOnly), time.Until(at)
 	switch {
 	case remaining < 0:
-		return day + " (ended)"
+		return day + t.Label(" (ended)", " (expired)")
 	case remaining < fleet.GrantRenewalWindow:
 		return day + " (in " + fleet.FormatDuration(remaining.Truncate(time.Minute)) + ")"
 	}
@@ -66,14 +66,14 @@ func (p *program) accessInfo() *cobra.Command {
 				return err
 			}
 			return p.show(all, func(t *term.Table) {
-				t.Row("CONTEXT", "OPENS", "USER", "AS", "ENDS", "AT")
+				t.Row("CONTEXT", "API", "USER", "ROLES", "EXPIRES", "ENDPOINT")
 				for _, identity := range all {
 					name, until := identity.Context, identity.UnknownReason
 					if identity.Current {
 						name = "* " + name
 					}
 					if until == "" {
-						until = formatExpiry(identity.NotAfter)
+						until = formatExpiry(t, identity.NotAfter)
 					}
 					t.Row(name, string(identity.API), identity.Name, strings.Join(identity.Roles, ", "), until, strings.Join(identity.Endpoints, ", "))
 				}
@@ -85,7 +85,7 @@ func (p *program) accessInfo() *cobra.Command {
 func (p *program) readCredentialContexts(file string) ([]machineconfig.ContextIdentity, error) {
 	text, err := p.readInput(file)
 	if err != nil {
-		return nil, clierr.WithFileName(file, fleet.Errorf(fleet.Invalid, "%w", err).WithHint("name the file that talosctl or kubectl uses"))
+		return nil, clierr.WithFileName(file, fleet.Errorf(fleet.Invalid, "%w", err).WithHint("specify a talosconfig or kubeconfig file"))
 	}
 	all, err := machineconfig.ParseIdentities(incoming.Normalize(text))
 	if _, asItIs := machineconfig.ParseIdentities(text); err == nil && asItIs != nil {
@@ -98,13 +98,13 @@ func (p *program) accessRenew() *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use: "renew CLUSTER FILE", Short: "Renew the certificate in a talosconfig or kubeconfig",
-		Long: `Put a new certificate into a talosconfig or kubeconfig, with the same rights and lifetime as the previous one. The context of the cluster is
-renewed; the others in the file stay as they are. This also works after a CA rotation.`,
+		Long: `Renew the certificate in a talosconfig or kubeconfig, with the same permissions and lifetime. Other
+clusters' contexts in the file are not changed. This also works after a CA rotation.`,
 		Example: "  talos-manager cluster access renew prod ~/.talos/config", Args: expectArgs("CLUSTER", "FILE"), ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			cluster, file := args[0], inputPath(args[1])
 			if file == stdinName {
-				return &term.UsageError{Text: "cluster access renew: it changes the file in place, so it cannot read stdin", Hint: "name the file"}
+				return &term.UsageError{Text: "cluster access renew: cannot read stdin, because the file is updated in place", Hint: "specify a file"}
 			}
 			all, err := p.readCredentialContexts(file)
 			if err != nil {
@@ -151,7 +151,7 @@ renewed; the others in the file stay as they are. This also works after a CA rot
 			if err := creds.SavePrivateFile(file, text, true); err != nil {
 				return err
 			}
-			p.Notef("%s opens %s with a new certificate", file, cluster)
+			p.Notef("updated %s with a new certificate for %s", file, cluster)
 			return nil
 		}),
 	}
@@ -218,10 +218,10 @@ func findClusterContext(all []machineconfig.ContextIdentity, cluster string) (cr
 		if identity.UnknownReason == "" {
 			return credentialContext(identity), nil
 		}
-		unusable = fleet.Errorf(fleet.Refused, "context %s cannot be renewed: %s", identity.Context, identity.UnknownReason).WithHint("fetch another one: talos-manager cluster talosconfig %s --merge", cluster)
+		unusable = fleet.Errorf(fleet.Refused, "context %s cannot be renewed: %s", identity.Context, identity.UnknownReason).WithHint("fetch a new one: talos-manager cluster talosconfig %s --merge", cluster)
 	}
 	if unusable != nil {
 		return credentialContext{}, unusable
 	}
-	return credentialContext{}, fleet.Errorf(fleet.NotFound, "it has no context of cluster %s", cluster).WithHint("it has %s", strings.Join(names, ", "))
+	return credentialContext{}, fleet.Errorf(fleet.NotFound, "no context for cluster %s", cluster).WithHint("available contexts: %s", strings.Join(names, ", "))
 }

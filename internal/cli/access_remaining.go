@@ -17,13 +17,13 @@ import (
 func (p *program) accessRemaining() *cobra.Command {
 	var filter client.RemainingAccessFilter
 	cmd := &cobra.Command{
-		Use: "remaining [CLUSTER]", Short: "List the access that does not end when somebody is removed",
-		Long: `List the access to clusters that does not end when a person or token is removed: files that last, and the keys of the CAs, which
-administrators and people who read secrets could copy. A CA rotation ("cluster rotate-ca") ends both. It does not end what
-somebody has left in a cluster: service account tokens, bindings, pods. Nor can it replace the service account key or the CA
-of etcd: see docs/guides/security.md.
+		Use: "remaining [CLUSTER]", Short: "List outstanding credentials, which outlive a removed user",
+		Long: `List credentials that remain valid after a user or token is removed: long-lived kubeconfigs and
+talosconfigs, and CA keys, which administrators and users with permission to read secrets could have copied. "cluster
+rotate-ca" revokes both. It does not remove service account tokens, bindings or pods, and cannot replace the service
+account key or the etcd CA: see docs/guides/security.md.
 
-It also lists former holders of read-only Talos certificates. They could read the join token and the Secrets of inline manifests.`,
+Former holders of read-only Talos certificates are also listed: they could read the join token and inline Secrets.`,
 		Example: "  talos-manager cluster access remaining prod\n  talos-manager cluster access remaining --user anna",
 		Args:    expectArgs("[CLUSTER]"), ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -34,7 +34,7 @@ It also lists former holders of read-only Talos certificates. They could read th
 			if err != nil {
 				return err
 			}
-			p.NoteIfEmpty(len(l.Items), "access that lasts longer than 30 minutes", "")
+			p.NoteIfEmpty(len(l.Items), "outstanding credentials valid for more than 30 minutes", "")
 			if err := p.show(l, func(t *term.Table) { writeRemainingAccess(t, l.Items) }); err != nil || p.Output != "table" {
 				return err
 			}
@@ -44,7 +44,7 @@ It also lists former holders of read-only Talos certificates. They could read th
 			return nil
 		}),
 	}
-	cmd.Flags().StringVar(&filter.Person, "user", "", "only of this person, who may have been removed")
+	cmd.Flags().StringVar(&filter.Person, "user", "", "filter by user, including removed users")
 	return cmd
 }
 
@@ -73,11 +73,11 @@ func (p *program) noteRemainingAccess(ctx context.Context, c *client.Client, per
 	l, err := c.RemainingAccess(ctx, client.RemainingAccessFilter{Person: person})
 	switch {
 	case err != nil:
-		p.Notef("warning: it is unknown what access to clusters stays open: %v", err)
+		p.Notef("warning: cannot list outstanding credentials: %v", err)
 	case len(l.Items) == 0:
-		p.Notef("their access to clusters ends within 30 minutes")
+		p.Notef("their cluster access expires within 30 minutes")
 	default:
-		p.Notef("warning: this access to clusters may stay open:")
+		p.Notef("warning: these credentials may remain valid:")
 		t := term.NewTable(p.Err)
 		t.Width = p.TableWidth()
 		writeRemainingAccess(t, l.Items)
@@ -93,6 +93,6 @@ func (p *program) suggestRotation(all []client.RemainingAccess) {
 		p.Notef("warning: manifests contain the join token and inline Secrets, which a CA rotation does not replace: see docs/guides/security.md")
 	}
 	for _, cluster := range slices.Compact(lists.Map(rotatable, func(a client.RemainingAccess) string { return a.Cluster })) {
-		p.Notef("hint: to end it: %s", fleet.Command("cluster rotate-ca", cluster))
+		p.Notef("hint: to revoke them: %s", fleet.Command("cluster rotate-ca", cluster))
 	}
 }

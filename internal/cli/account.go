@@ -17,7 +17,7 @@ import (
 )
 
 func (p *program) accountCommand() *cobra.Command {
-	return p.newGroupCommand("account", "Hetzner accounts: Cloud projects and Robot logins", "",
+	return p.newGroupCommand("account", "Manage Hetzner accounts: Cloud projects and Robot logins", "",
 		p.accountAdd(), accountList.build(p), accountShow.build(p), p.accountCheck(), p.accountBudgets(),
 		p.accountLeftovers(), p.accountRotate(), accountRemove.build(p))
 }
@@ -25,13 +25,14 @@ func (p *program) accountCommand() *cobra.Command {
 func (p *program) accountAdd() *cobra.Command {
 	var in credentialsInput
 	cmd := &cobra.Command{
-		Use: "add --name NAME", Short: "Test credentials, and add them as an account",
-		Long: `Test Hetzner credentials, add them as an account, and list its servers. The command asks for what you do not give.
+		Use: "add --name NAME", Short: "Verify Hetzner credentials and add them as an account",
+		Long: `Verify Hetzner credentials, add them as an account, and sync its servers. You are prompted for missing
+values.
 
 A Cloud project needs an API token with read and write access (or HCLOUD_TOKEN). Robot needs a webservice user and its
 password (or HETZNER_WEBSERVICE_USER and HETZNER_WEBSERVICE_PASSWORD).
 
---token is the token of the Cloud project. The token for the manager comes from TALOS_MANAGER_TOKEN or the context.`,
+Here, --token is the Cloud project's token. The manager's token comes from TALOS_MANAGER_TOKEN or the context.`,
 		Example: `  talos-manager account add --name cloud
   talos-manager account add --name cloud --token-stdin < token
   talos-manager account add --name cloud
@@ -53,7 +54,7 @@ password (or HETZNER_WEBSERVICE_USER and HETZNER_WEBSERVICE_PASSWORD).
 		p.Notef("account %s added, with %s; list them: talos-manager server list --account %s", a.Name, fleet.FormatCount(a.Servers, "server"), a.Name)
 		return accountList.showOne(p, a)
 	})
-	cmd.Flags().String("provider", "", "hetzner_cloud or hetzner_robot; the default follows from the credentials")
+	cmd.Flags().String("provider", "", "hetzner_cloud or hetzner_robot; default: inferred from the credentials")
 	in.addFlags(cmd)
 	addStructFlags(cmd, client.NewAccount{})
 	completeFlagValues(cmd, "provider", client.HetznerCloud, client.HetznerRobot)
@@ -65,10 +66,10 @@ type credentialsInput struct{ token, password bool }
 
 func (in *credentialsInput) addFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.String("token", "", "API token of a Cloud project; other users of this computer can see it")
-	f.BoolVar(&in.token, "token-stdin", false, "read the token of a Cloud project from stdin")
-	f.String("password", "", "password of the webservice user; other users of this computer can see it")
-	f.BoolVar(&in.password, "password-stdin", false, "read the password of the webservice user from stdin")
+	f.String("token", "", "Cloud project API token; visible to other local users")
+	f.BoolVar(&in.token, "token-stdin", false, "read the Cloud project API token from stdin")
+	f.String("password", "", "webservice password; visible to other local users")
+	f.BoolVar(&in.password, "password-stdin", false, "read the webservice password from stdin")
 	markInputFlags(f, "token", "password")
 }
 
@@ -76,10 +77,10 @@ func (in *credentialsInput) addFlags(cmd *cobra.Command) {
 // user only if askUser is set.
 func (in *credentialsInput) read(ctx context.Context, p *program, account *client.NewAccount, askUser bool) (err error) {
 	if in.token {
-		account.Token, err = p.readSecret(ctx, "token-stdin", "API token of the Cloud project")
+		account.Token, err = p.readSecret(ctx, "token-stdin", "Cloud project API token")
 	}
 	if in.password && err == nil {
-		account.Password, err = p.readSecret(ctx, "password-stdin", "password of the Robot webservice user")
+		account.Password, err = p.readSecret(ctx, "password-stdin", "Robot webservice password")
 	}
 
 	if err != nil {
@@ -91,14 +92,14 @@ func (in *credentialsInput) read(ctx context.Context, p *program, account *clien
 	}
 
 	if account.Provider == client.HetznerCloud && account.Token == "" {
-		account.Token, err = p.PromptSecret(ctx, "API token of the Cloud project: ")
+		account.Token, err = p.PromptSecret(ctx, "Cloud project API token: ")
 	}
 	if account.Provider == client.HetznerRobot && account.User == "" && askUser {
 		account.User, err = p.Prompt(ctx, "Robot webservice user (#ws+…): ")
 	}
 
 	if account.Provider == client.HetznerRobot && account.Password == "" && err == nil {
-		account.Password, err = p.PromptSecret(ctx, "password of the Robot webservice user: ")
+		account.Password, err = p.PromptSecret(ctx, "Robot webservice password: ")
 	}
 	return err
 }
@@ -106,11 +107,12 @@ func (in *credentialsInput) read(ctx context.Context, p *program, account *clien
 func (p *program) accountRotate() *cobra.Command {
 	var in credentialsInput
 	cmd := &cobra.Command{
-		Use: "rotate ACCOUNT", Short: "Test new credentials, and save them in an account",
-		Long: `Test new credentials, and give them to an account. They must list the same servers. Then revoke the old ones at Hetzner.
+		Use: "rotate ACCOUNT", Short: "Rotate an account's credentials",
+		Long: `Verify and save new credentials, which must list the same servers. Afterward, revoke the old ones at
+Hetzner.
 
-The command asks for what you do not give. It also reads HCLOUD_TOKEN, or HETZNER_WEBSERVICE_USER and
-HETZNER_WEBSERVICE_PASSWORD. Without a user, the account keeps its user.`,
+The command reads HCLOUD_TOKEN, or HETZNER_WEBSERVICE_USER and HETZNER_WEBSERVICE_PASSWORD, and prompts for missing
+values. If you omit the user, it stays the same.`,
 		Example: `  talos-manager account rotate cloud --token-stdin < token
   talos-manager account rotate robot --password-stdin < password`,
 		Args: expectArgs("ACCOUNT"), ValidArgsFunction: p.completeArgs(accountNames, false),
@@ -128,7 +130,7 @@ HETZNER_WEBSERVICE_PASSWORD. Without a user, the account keeps its user.`,
 		if a, err = c.RotateAccount(ctx, a.ID, field.Convert[client.Credentials](n)); err != nil {
 			return err
 		}
-		p.Notef("account %s has its new credentials: revoke the old ones at Hetzner now", a.Name)
+		p.Notef("credentials of account %s updated: revoke the old ones at Hetzner now", a.Name)
 		return accountList.showOne(p, a)
 	})
 	in.addFlags(cmd)
@@ -138,7 +140,7 @@ HETZNER_WEBSERVICE_PASSWORD. Without a user, the account keeps its user.`,
 
 var accountList = listCommand[client.Account]{
 	Use:     "list [ACCOUNT...]",
-	Short:   "List the accounts",
+	Short:   "List accounts",
 	Example: "  talos-manager account list",
 	Names:   accountNames,
 	List:    (*client.Client).Accounts,
@@ -175,7 +177,7 @@ var accountShow = showCommand[client.Account]{
 
 func (p *program) accountCheck() *cobra.Command {
 	return &cobra.Command{
-		Use: "check [ACCOUNT...]", Short: "Test the credentials of accounts", Long: "Test the credentials of the accounts that you name, or of all.",
+		Use: "check [ACCOUNT...]", Short: "Verify account credentials", Long: "Verify the credentials of the specified accounts, or of all accounts.",
 		Example: "  talos-manager account check\n  talos-manager account check cloud", Args: expectArgs("[ACCOUNT]..."),
 		ValidArgsFunction: p.completeArgs(accountNames, true),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, refs []string) error {
@@ -205,8 +207,8 @@ func (p *program) accountCheck() *cobra.Command {
 
 var accountRemove = removeCommand{
 	Use:     "remove ACCOUNT",
-	Short:   "Forget an account; nothing changes at Hetzner",
-	Long:    "Forget an account and its servers. Nothing changes at Hetzner. Take its servers out of their clusters first.",
+	Short:   "Remove an account; nothing changes at Hetzner",
+	Long:    "Remove an account and its server records. Nothing changes at Hetzner. Detach its servers from their clusters first.",
 	Example: "  talos-manager account remove cloud",
 	Names:   accountNames,
 	Remove:  (*client.Client).RemoveAccount,

@@ -11,15 +11,15 @@ import (
 )
 
 func (p *program) addressCommand() *cobra.Command {
-	return p.newGroupCommand("address", "The manager's public address (HOST)", "", p.addressCheck())
+	return p.newGroupCommand("address", "Check the manager's public address (HOST)", "", p.addressCheck())
 }
 
 func (p *program) addressCheck() *cobra.Command {
 	return &cobra.Command{
-		Use: "check", Short: "Test the public address of the manager",
-		Long: `The manager tests its public address (HOST) from where it runs: the name, the certificate, /healthz and /config, where
-servers fetch their machine configs. It cannot see firewalls between the servers and itself. The exit code is 8 if the
-address does not work, or is not set. Installs work without HOST: the manager then sends each server its machine config.`,
+		Use: "check", Short: "Test the manager's public address",
+		Long: `Test the public address (HOST) from the manager's host: DNS, the certificate, /healthz and /config, where
+servers fetch their machine configs. Firewalls between the servers and the manager are not detected. The exit code is 8
+if the address is unset or does not work. Without HOST, installs still work: the manager pushes each machine config.`,
 		Example: "  talos-manager address check", Args: expectArgs(),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			l, err := c.CheckAddress(ctx)

@@ -15,16 +15,15 @@ import (
 func (p *program) clusterAdopt() *cobra.Command {
 	var a client.Adopt
 	cmd := &cobra.Command{
-		Use: "adopt CLUSTER", Short: "Take over an existing cluster",
-		Long: `Take over an existing cluster, created with talosctl or another tool. No machine changes.
+		Use: "adopt CLUSTER", Short: "Adopt (import) an existing cluster",
+		Long: `Adopt an existing cluster that was created with talosctl or another tool. Nodes are not changed.
 
-With --talosconfig, the manager gets the list of nodes from the cluster and reads their configs. It finds their servers
-in your accounts, and adds the others. Custom settings in the machine configs become patches. Before anything is written, the
-manager checks that it would give each node exactly what the node runs. If differences would remain, it lists them and stops:
-review them, then confirm at the terminal, or add --yes.
+With --talosconfig, the manager discovers the nodes and reads their machine configs. It matches them to servers in your
+accounts, and adds the rest by address. Custom settings become patches. Before saving, it verifies that it would render
+exactly the config that each node runs. Remaining differences are listed, and need confirmation or --yes.
 
-Without --talosconfig, the cluster must exist in the manager. It probes all servers that are not installed. Servers that answer with the
-certificates of the cluster become its nodes.`,
+Without --talosconfig, the cluster must already exist in the manager. All servers that are not installed are probed, and
+those that present the cluster's certificates become its nodes.`,
 		Example: `  talos-manager cluster adopt home --talosconfig ~/.talos/config --dry-run
   talos-manager cluster adopt home --talosconfig ~/.talos/config
   talos-manager cluster adopt home --secrets @controlplane.yaml
@@ -45,8 +44,8 @@ certificates of the cluster become its nodes.`,
 			}
 			if len(adoption.Nodes) == 0 {
 				return errors.Join(p.showAdoption(adoption), &client.Error{
-					Kind: client.NotFound, Message: "nothing to adopt: no other server runs as a node of cluster " + args[0],
-					Hint: "are its servers in your accounts, and is port 50000 open to the manager? talos-manager server list shows them; talos-manager server add adds others",
+					Kind: client.NotFound, Message: "nothing to adopt: no other server is running as a node of cluster " + args[0],
+					Hint: "check that the manager can reach port 50000, and that talos-manager server list shows the servers; add missing ones with talos-manager server add",
 				})
 			}
 			return p.showAdoption(adoption)
@@ -54,13 +53,13 @@ certificates of the cluster become its nodes.`,
 	}
 	addLeaveSettingsFlag(cmd, &a)
 	f := cmd.Flags()
-	f.StringVar(&a.Talosconfig, "talosconfig", "", "file that talosctl uses for the cluster, with the role os:admin; outputs of Terraform or Pulumi also work")
-	f.StringVar(&a.Context, "talos-context", "", "context of the talosconfig; the default is its current context")
-	f.StringVar(&a.Secrets, "secrets", "", "instead of a working talosconfig: the machine config of a control plane, or a secrets bundle, YAML or @FILE")
-	f.StringSliceVar(&a.Nodes, "nodes", nil, "addresses or servers of all nodes; by default the list comes from the cluster")
+	f.StringVar(&a.Talosconfig, "talosconfig", "", "the cluster's talosconfig file, with the os:admin role; Terraform and Pulumi outputs also work")
+	f.StringVar(&a.Context, "talos-context", "", "talosconfig context; default: the current one")
+	f.StringVar(&a.Secrets, "secrets", "", "alternative to --talosconfig: a control plane machine config or a secrets bundle, as YAML or @FILE")
+	f.StringSliceVar(&a.Nodes, "nodes", nil, "addresses or server names of all nodes; default: discovered from the cluster")
 	p.markServerFlag(cmd, "nodes", anyServer)
-	f.BoolVar(&a.DryRun, "dry-run", false, "only show what would be taken over")
-	f.BoolVarP(&a.Yes, "yes", "y", false, "take the cluster over even if differences remain")
+	f.BoolVar(&a.DryRun, "dry-run", false, "only show what would be adopted")
+	f.BoolVarP(&a.Yes, "yes", "y", false, "adopt the cluster even if differences remain")
 	return cmd
 }
 
@@ -71,7 +70,7 @@ func (p *program) adoptAndAsk(ctx context.Context, c *client.Client, cluster str
 		return adoption, err
 	}
 	p.Notef("%s", term.StripControlChars(err.Error()))
-	if err := p.ConfirmYes(ctx, "No node changes by itself. Take it over?"); err != nil {
+	if err := p.ConfirmYes(ctx, "Nodes are not changed automatically. Adopt the cluster?"); err != nil {
 		return adoption, err
 	}
 	a.Yes = true
@@ -79,16 +78,16 @@ func (p *program) adoptAndAsk(ctx context.Context, c *client.Client, cluster str
 }
 
 func addLeaveSettingsFlag(cmd *cobra.Command, a *client.Adopt) {
-	cmd.Flags().BoolVar(&a.LeaveSettings, "leave-settings", false, "only list how the nodes differ from the saved settings; create no patches")
+	cmd.Flags().BoolVar(&a.LeaveSettings, "leave-settings", false, "only report config drift; do not create patches")
 }
 
 func (p *program) serverAdopt() *cobra.Command {
 	var a client.Adopt
 	var cluster string
 	cmd := &cobra.Command{
-		Use: "adopt SERVER...", Short: "Take over servers that run as nodes of their cluster already",
-		Long: `Take over servers that run as nodes of their cluster already. They must answer with the certificates of the cluster. Custom settings
-in their machine configs become patches. No machine changes.`,
+		Use: "adopt SERVER...", Short: "Adopt servers that are already running as nodes",
+		Long: `Adopt servers that are already running as nodes. They must present the cluster's certificates. Custom
+settings in their machine configs become patches. Nodes are not changed.`,
 		Example: "  talos-manager server adopt cp-1 worker-1\n  talos-manager server adopt cp-1 --cluster home", Args: expectArgs("SERVER..."),
 		ValidArgsFunction: p.completeArgs(serverNames, true),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, servers []string) error {
@@ -99,7 +98,7 @@ in their machine configs become patches. No machine changes.`,
 					return err
 				}
 				if s.Assignment == nil {
-					return &term.UsageError{Text: "server adopt: server " + s.Name + " belongs to no cluster", Hint: "name the one it runs in: --cluster NAME"}
+					return &term.UsageError{Text: "server adopt: server " + s.Name + " is not assigned to a cluster", Hint: "specify its cluster with --cluster NAME"}
 				}
 				cluster = s.Assignment.Cluster.ID
 			}
@@ -110,7 +109,7 @@ in their machine configs become patches. No machine changes.`,
 			return p.showAdoption(adoption)
 		}),
 	}
-	cmd.Flags().StringVar(&cluster, "cluster", "", "cluster they run in; by default the cluster of the first server")
+	cmd.Flags().StringVar(&cluster, "cluster", "", "cluster that they run in; default: the first server's cluster")
 	p.completeFlag(cmd, "cluster", clusterNames)
 	addLeaveSettingsFlag(cmd, &a)
 
@@ -128,19 +127,19 @@ func (p *program) showAdoption(adoption client.Adoption) error {
 		}
 		problems = append(problems, clierr.AddHint(&client.Error{Kind: n.Kind, Message: n.Problem, Hint: n.Hint}))
 	}
-	title := "taken over from the nodes"
+	title := "adopted from the nodes"
 	if adoption.DryRun {
-		title = "this would be taken over; nothing was written"
+		title = "would be adopted; nothing was saved"
 	}
 	p.printList(title, adoption.TakenOver)
-	p.printList("nodes run this differently from the records", adoption.NotTakenOver)
+	p.printList("remaining config drift", adoption.NotTakenOver)
 	if len(adopted) > 0 || p.Output != "table" {
 		problems = append(problems, p.show(adoption, func(t *term.Table) {
 			t.Row("SERVER", "NODE", "ROLE", "TALOS", "FOUND")
 			for _, n := range adopted {
 				found := "in an account"
 				if n.Added {
-					found = "added by its address"
+					found = "added by address"
 				}
 				t.Row(n.Server.Name, n.Hostname, n.Role, n.TalosVersion, found)
 			}

@@ -24,7 +24,7 @@ Disabling approvals also needs approval.`,
 			var a client.Approval
 			switch {
 			case on && off:
-				return &term.UsageError{Text: "cluster approval: --on and --off contradict each other", Hint: "leave out one of them"}
+				return &term.UsageError{Text: "cluster approval: --on and --off are mutually exclusive", Hint: "omit one of them"}
 			case on || off:
 				a, err = c.SetApproval(ctx, args[0], on)
 			default:
@@ -36,8 +36,8 @@ Disabling approvals also needs approval.`,
 			return p.showApproval(a)
 		}),
 	}
-	cmd.Flags().BoolVar(&on, "on", false, "require a second person's yes")
-	cmd.Flags().BoolVar(&off, "off", false, "no longer require it")
+	cmd.Flags().BoolVar(&on, "on", false, "require a second user's approval")
+	cmd.Flags().BoolVar(&off, "off", false, "stop requiring approval")
 	return cmd
 }
 
@@ -47,10 +47,10 @@ func (p *program) showApproval(a client.Approval) error {
 	}
 	return p.show(a, func(t *term.Table) {
 		if !a.Required {
-			t.Field("second person", "not required")
+			t.Field("approval", "not required")
 			return
 		}
-		t.Field("second person", "required")
+		t.Field("approval", "required")
 		t.Field("administrators", strings.Join(a.Administrators, ", "))
 	})
 }
@@ -58,7 +58,7 @@ func (p *program) showApproval(a client.Approval) error {
 // continueAlone implements operation approve --break-glass.
 func (p *program) continueAlone(ctx context.Context, c *client.Client, ids []string, reason string, w waitFlags) error {
 	if len(ids) > 1 {
-		return &term.UsageError{Text: "operation approve: --break-glass takes one operation", Hint: "give the reason for each"}
+		return &term.UsageError{Text: "operation approve: --break-glass takes one operation", Hint: "run it once per operation, each with a reason"}
 	}
 	w.single = true
 	return p.continueOperation(ctx, c, ids[0], w, func(ctx context.Context, id string) (client.Operation, error) {

@@ -29,17 +29,17 @@ func optionalStringFlag(fs *pflag.FlagSet, flag string) *string {
 func (p *program) serverAssign() *cobra.Command {
 	var confirmed bool
 	cmd := &cobra.Command{
-		Use: "assign SERVER...", Short: "Assign servers to a cluster, with their role, disk and config",
-		Long: `Assign servers to a cluster, with their role, disk and config. The machines do not change until you install them.
+		Use: "assign SERVER...", Short: "Assign servers to a cluster, with a role, disk and config",
+		Long: `Assign servers to a cluster, with a role, disk and config. Servers are not changed until you install them.
 
-A node that runs can get another schematic, config or patch. The answer names the upgrade or the apply that brings the
-change to it. Its disk policy counts only for its next install. A worker can get its first private address, or one that
-it has already.
+You can change a running node's schematic, config or patch; the output shows the upgrade or apply command that rolls it
+out. A disk policy takes effect at the next install. A running worker can be given its first private address, or one
+that it already has.
 
-A flag that you leave out changes nothing; an empty one clears the value. An empty --cluster takes servers out of their
-cluster; at a terminal, you confirm it for a running node by its name, or with --yes. Several servers can get the same
-cluster, role, config and schematic at once. Without --role, a new server gets its role by its name: names with
-control-plane, master or cp are control planes, all others workers.`,
+Omitted flags keep their values, and an empty value clears one. An empty --cluster detaches servers; for a running node,
+a terminal prompts for its name unless you pass --yes. Cluster, role, config and schematic can be set on several servers
+together. Without --role, new servers with control-plane, master or cp in their names become control planes, and all
+others workers.`,
 		Example: `  talos-manager server assign control-plane-1 control-plane-2 control-plane-3 --cluster prod --role controlplane
   talos-manager server assign worker-1 --cluster prod --disk eui.0025388b71b4e09c --private-ip 10.0.1.7 --patch @worker-1.yaml
   talos-manager server assign worker-2 worker-3 --disk 'rule:smallest,transport=nvme' --disk-policy wipe-ours
@@ -94,7 +94,7 @@ control-plane, master or cp are control planes, all others workers.`,
 	f.String("patch", "", "patch for this server, YAML, @FILE or - for stdin")
 	addStructFlags(cmd, client.AssignmentChange{})
 	f.Bool("dry-run", false, "only show what would change in the machine configs")
-	f.BoolVarP(&confirmed, "yes", "y", false, "do not ask before a running node is taken out of its cluster")
+	f.BoolVarP(&confirmed, "yes", "y", false, "detach a running node without confirmation")
 	p.completeFlag(cmd, "cluster", clusterNames)
 	p.completeFlag(cmd, "config", configNames)
 	p.completeFlag(cmd, "schematic", schematicNames)
@@ -118,10 +118,10 @@ func (p *program) printAssignmentNotes(s client.Server, change client.Assignment
 		p.Notef("note: %s", a.HostnameNote)
 	}
 	if change.DiskPolicy != nil && isNode(s) {
-		p.Notef("note: %s needs no apply for its disk policy, which counts from its next install on", s.Name)
+		p.Notef("note: the disk policy of %s takes effect at its next install; no apply is needed", s.Name)
 	}
 	if change.PrivateIP != nil && a.PrivateIP != "" && isNode(s) {
-		p.Notef("note: unless %s has that address already, it needs a patch with ${private_ip}", s.Name)
+		p.Notef("note: unless %s already has that address, it needs a patch with ${private_ip}", s.Name)
 	}
 	if a.SchematicNote != "" && change.Schematic != nil {
 		p.Notef("note: %s", a.SchematicNote)
@@ -160,7 +160,7 @@ func (p *program) confirmUnassign(ctx context.Context, c *client.Client, ref str
 	if !isNode(s) {
 		return nil
 	}
-	loss := "the place of node " + s.Assignment.Hostname + " in cluster " + s.Assignment.Cluster.Name + ", with its own variables and patches,"
+	loss := "the assignment of node " + s.Assignment.Hostname + " to cluster " + s.Assignment.Cluster.Name + ", with its variables and patches,"
 	return p.ConfirmLoss(ctx, false, loss, func(typed string) error { return checkTypedServer(ctx, c, typed, s.Name, s.ID) })
 }
 
@@ -174,7 +174,7 @@ func (p *program) printDefaultRoles(servers []client.Server) {
 			}
 		}
 		if len(names) > 0 {
-			p.Notef("note: role %s: %s; --role gives another one", role, term.SummarizeNames(names))
+			p.Notef("note: role %s: %s; override it with --role", role, term.SummarizeNames(names))
 		}
 	}
 }
@@ -184,7 +184,7 @@ func (p *program) parseAssignmentFlags(fs *pflag.FlagSet, serverCount int) (clie
 	var a client.AssignmentChange
 	readStructFlags(fs, &a)
 	if a == (client.AssignmentChange{Modernise: a.Modernise, Draft: a.Draft, NextInstall: a.NextInstall, Force: a.Force}) {
-		return a, &term.UsageError{Text: "server assign: no change is given", Hint: "--cluster NAME, --role controlplane, …; more with --help"}
+		return a, &term.UsageError{Text: "server assign: no changes specified", Hint: "--cluster NAME, --role controlplane, …; see --help"}
 	}
 
 	for _, flag := range []string{"hostname", "private-ip", "disk", "ephemeral-disk", "patch"} {
@@ -192,7 +192,7 @@ func (p *program) parseAssignmentFlags(fs *pflag.FlagSet, serverCount int) (clie
 			continue // a rule is evaluated on each server
 		}
 		if serverCount > 1 && fs.Changed(flag) {
-			return a, &term.UsageError{Text: "server assign: --" + flag + " is for one server only", Hint: "assign the servers one by one"}
+			return a, &term.UsageError{Text: "server assign: --" + flag + " is for one server only", Hint: "assign the servers one at a time"}
 		}
 	}
 

@@ -16,7 +16,7 @@ import (
 )
 
 func (p *program) auditCommand() *cobra.Command {
-	return p.newGroupCommand("audit", "The audit log: who changed what, and who read a secret", "",
+	return p.newGroupCommand("audit", "Search and export the audit log", "",
 		p.auditListCommand(), auditShow.build(p), p.auditExportCommand())
 }
 
@@ -46,7 +46,7 @@ func (p *program) auditListCommand() *cobra.Command {
 		}),
 	}
 	flags.register(p, cmd)
-	cmd.Flags().IntVar(&limit, "limit", 50, "maximum number")
+	cmd.Flags().IntVar(&limit, "limit", 50, "maximum number of entries")
 	return cmd
 }
 
@@ -83,12 +83,12 @@ func writeAuditRows(t *term.Table, entries []client.AuditEntry) {
 
 var auditShow = showCommand[client.AuditEntry]{
 	Use:     "show NUMBER",
-	Short:   "Show an entry, with each field before and after",
+	Short:   "Show an entry, with old and new values",
 	Example: "  talos-manager audit show 42",
 	Get: func(c *client.Client, ctx context.Context, number string) (client.AuditEntry, error) {
 		seq, err := strconv.ParseInt(number, 10, 64)
 		if err != nil || seq < 1 {
-			return client.AuditEntry{}, fleet.Errorf(fleet.Invalid, "%q is not the number of an entry", number)
+			return client.AuditEntry{}, fleet.Errorf(fleet.Invalid, "%q is not an entry number", number)
 		}
 		return c.AuditEntry(ctx, seq)
 	},
@@ -108,12 +108,12 @@ func writeAuditEntry(t *term.Table, e client.AuditEntry) {
 		{"Mark", e.Mark},
 		{"Object", strings.TrimSpace(e.Kind + " " + cmp.Or(e.Object, e.ObjectID))},
 		{"Cluster", e.Cluster},
-		{"Person", e.Person},
+		{"User", e.Person},
 		{"Role", e.Role},
 		{"Login", strings.TrimSpace(e.Login + " " + e.Token)},
 		{"Address", e.Address},
-		{"Way", e.Way},
-		{"Program", e.Program},
+		{"Source", e.Way},
+		{"Client", e.Program},
 		{"Request", e.Request},
 	} {
 		t.Field(f[0], strings.ReplaceAll(f[1], "\n", " ")) // a line break could pass for another field
@@ -160,14 +160,14 @@ type auditFlags struct {
 
 func (f *auditFlags) register(p *program, cmd *cobra.Command) {
 	fs := cmd.Flags()
-	fs.StringVar(&f.Person, "user", "", "only by this person or token")
-	fs.StringVar(&f.Action, "action", "", "only this action, like rule.create; or all that begin with rule.")
-	fs.StringVar(&f.Cluster, "cluster", "", "only in this cluster, also a deleted one")
-	fs.StringVar(&f.Way, "source", "", "only by this way: page, api, command, kubeconfig or manager")
-	fs.StringVar(&f.Result, "result", "", "only with this result: done, refused, failed or unknown")
-	fs.StringVar(&f.Search, "search", "", "only with this in the text, object, address, request, operation, options, mark or changes")
-	fs.StringVar(&f.since, "since", "", "only from this time on: 24h, 2026-03-01 or 2026-03-01T14:00:00Z")
-	fs.StringVar(&f.until, "until", "", "only before this time, written like --since")
+	fs.StringVar(&f.Person, "user", "", "filter by user or token")
+	fs.StringVar(&f.Action, "action", "", "filter by action, such as rule.create, or by a prefix, such as rule.")
+	fs.StringVar(&f.Cluster, "cluster", "", "filter by cluster, including deleted clusters")
+	fs.StringVar(&f.Way, "source", "", "filter by source: page, api, command, kubeconfig or manager")
+	fs.StringVar(&f.Result, "result", "", "filter by result: done, refused, failed or unknown")
+	fs.StringVar(&f.Search, "search", "", "search the text, object, address, request, operation, options, mark and changes")
+	fs.StringVar(&f.since, "since", "", "start time: 24h, 2d, 2026-03-01 or 2026-03-01T14:00:00Z")
+	fs.StringVar(&f.until, "until", "", "end time, in the same format as --since")
 	fs.Int64Var(&f.Before, "before", 0, "only entries before this number")
 	fs.Int64Var(&f.After, "after", 0, "only entries after this number")
 	p.completeFlag(cmd, "cluster", clusterNames)
@@ -197,5 +197,5 @@ func parsePastTime(flag, text string, now time.Time) (time.Time, error) {
 			return at, nil
 		}
 	}
-	return time.Time{}, fleet.Errorf(fleet.Invalid, "%s: %q is not a time", flag, text).WithHint("write 24h, 2026-03-01 or 2026-03-01T14:00:00Z")
+	return time.Time{}, fleet.Errorf(fleet.Invalid, "%s: %q is not a time", flag, text).WithHint("use 24h, 2026-03-01 or 2026-03-01T14:00:00Z")
 }

@@ -16,28 +16,29 @@ import (
 
 func (p *program) backupCommand() *cobra.Command {
 	create := &cobra.Command{
-		Use: "create [FILE]", Short: "Create a backup, even while the manager runs",
-		Long: `Create a backup of the whole database in one file, even while the manager runs. The key that opens its secrets is not in it:
-keep a copy of seal.key elsewhere. Run this command where the manager runs, with the same settings. With serve
---backup-dir, the manager creates a backup each day.
+		Use: "create [FILE]", Short: "Create a backup, even while the manager is running",
+		Long: `Back up the whole database to one file, even while the manager is running. The encryption key is not
+included: keep a copy of seal.key elsewhere. Run this command on the manager's host, with the same settings. For daily
+backups, use serve --backup-dir.
 
-FILE "-" is stdout, to get a backup out of a container: kubectl exec … > today.db.
+If FILE is "-", the backup goes to stdout, which is useful in a container: kubectl exec … > today.db.
 
-With --backup-recipient, the whole file is encrypted to an age or SSH public key. To read it, pass the secret key with --identity.`,
+--backup-recipient encrypts the whole file to an age or SSH public key. To read it, pass the private key with
+--identity.`,
 		Example: "  talos-manager backup create\n  talos-manager backup create /mnt/backup/today.db --data-dir /var/lib/talos-manager\n  talos-manager backup create --backup-recipient \"$(age-keygen -y backups.key)\"\n" +
 			"  kubectl exec deploy/talos-manager -- /talos-manager backup create - > today.db",
 		Args: expectArgs("[FILE]"),
 	}
 	check := &cobra.Command{
-		Use: "check FILE", Short: "Check that a backup is complete and the key opens it",
+		Use: "check FILE", Short: "Verify that a backup is complete and can be decrypted",
 		Example: "  talos-manager backup check talos-manager-20260131-040000.db", Args: expectArgs("FILE"),
 	}
 	restore := &cobra.Command{
 		Use: "restore FILE", Short: "Restore a backup into an empty database",
-		Long: `Restore a backup into an empty database. Stop the manager first, and copy seal.key into the data folder, or set SEAL_KEY. A
-backup of SQLite can go into Postgres, and the other way round. Operations that ran during the backup are stopped: check
-their servers, then retry them. Node pools are paused, and unsent orders are dropped.
-FILE "-" is stdin, as it is for backup check.`,
+		Long: `Restore a backup into an empty database. Stop the manager first, and copy seal.key into the data directory
+or set SEAL_KEY. SQLite and Postgres backups are interchangeable. Operations that were active during the backup are
+marked as failed: check their servers, then retry them. Node pools are paused, and unsent orders are cancelled. If FILE
+is "-", the backup is read from stdin, as with backup check.`,
 		Example: "  mkdir -m 700 new && cp seal.key new/\n  talos-manager backup restore talos-manager-20260131-040000.db --data-dir new",
 		Args:    expectArgs("FILE"),
 	}
@@ -49,7 +50,7 @@ FILE "-" is stdin, as it is for backup check.`,
 		if cmd == create {
 			addSettingFlags(cmd, nil, "backup-recipient")
 		} else {
-			cmd.Flags().StringVar(&identity, "identity", "", "file with the secret key of the recipient, if the backup is encrypted")
+			cmd.Flags().StringVar(&identity, "identity", "", "private key file, if the backup is encrypted")
 		}
 		cmd.RunE = func(cmd *cobra.Command, args []string) error {
 			settings, err := app.Read(givenSettingFlags(cmd.Flags()), os.Getenv, config)
@@ -87,13 +88,13 @@ FILE "-" is stdin, as it is for backup check.`,
 		}
 	}
 
-	return p.newGroupCommand("backup", "Backups of the manager's database", "", create, check, restore)
+	return p.newGroupCommand("backup", "Back up and restore the manager's database", "", create, check, restore)
 }
 
 // streamBackup writes a backup to stdout and its summary to stderr.
 func (p *program) streamBackup(ctx context.Context, s app.Settings) error {
 	if term.Width(p.Out) > 0 {
-		return &term.UsageError{Text: "backup create: a terminal cannot show a backup", Hint: "send it to a file: talos-manager backup create - > today.db"}
+		return &term.UsageError{Text: "backup create: cannot write a backup to a terminal", Hint: "redirect it to a file: talos-manager backup create - > today.db"}
 	}
 	b, err := app.StreamBackup(ctx, s, p.Out)
 	if err != nil {
@@ -114,10 +115,10 @@ func writeBackupSummary(t *term.Table, b app.Backup, command string) {
 		t.Field("encrypted for", b.Recipient)
 	}
 	if command == "restore" {
-		t.Field("people", strings.Join(b.People, ", "))
+		t.Field("users", strings.Join(b.People, ", "))
 		t.Field("tokens", strings.Join(b.Tokens, ", "))
-		t.Field("access", "as when the backup was made: take away again what was taken since")
-		t.Field("ended", "all sessions, logins and invitations")
+		t.Field("access", "restored as of the backup: repeat any later revocations")
+		t.Field("revoked", "all sessions, logins and invitations")
 	}
 	if len(b.PausedPools) > 0 {
 		t.Field("paused pools", strings.Join(b.PausedPools, ", "))
@@ -125,10 +126,10 @@ func writeBackupSummary(t *term.Table, b app.Backup, command string) {
 	}
 	switch {
 	case command == "create":
-		t.Field("key", b.KeyLocation+" opens its secrets and is not in the backup: keep a copy elsewhere")
+		t.Field("key", b.KeyLocation+" decrypts its secrets and is not in the backup: keep a copy elsewhere")
 	case command == "restore" && b.Unfinished > 0:
-		t.Field("stopped", fmt.Sprintf("%d operations that ran during the backup: talos-manager operation list --state failed", b.Unfinished))
+		t.Field("failed", fmt.Sprintf("%d operations that were active during the backup: talos-manager operation list --state failed", b.Unfinished))
 	default:
-		t.Field("key", b.KeyLocation+" opens its secrets")
+		t.Field("key", b.KeyLocation+" decrypts its secrets")
 	}
 }

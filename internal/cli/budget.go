@@ -14,9 +14,9 @@ import (
 
 func (p *program) accountBudgets() *cobra.Command {
 	return &cobra.Command{
-		Use: "rate-limits [ACCOUNT...]", Aliases: []string{"budget"}, Short: "Show how much of their rate limits accounts have left",
-		Long: `Show how many calls the provider still allows each account: restarts, rescue systems and all others. The manager counts them
-itself. Operations that need more calls wait.`,
+		Use: "rate-limits [ACCOUNT...]", Aliases: []string{"budget"}, Short: "Show the remaining API rate limits of accounts",
+		Long: `Show how many provider API calls each account has left for restarts, rescue boots and other requests, as
+counted by the manager. Operations wait while a rate limit is exhausted.`,
 		Example: "  talos-manager account rate-limits\n  talos-manager account rate-limits robot -o json", Args: expectArgs("[ACCOUNT]..."),
 		ValidArgsFunction: p.completeArgs(accountNames, true),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, refs []string) (err error) {
@@ -33,7 +33,7 @@ itself. Operations that need more calls wait.`,
 				}
 				all.Items = append(all.Items, l.Items...)
 			}
-			p.NoteIfEmpty(len(all.Items), "budgets", "only accounts at Hetzner have them: talos-manager account add --name NAME")
+			p.NoteIfEmpty(len(all.Items), "rate limits", "only Hetzner accounts have them: talos-manager account add --name NAME")
 			return p.show(all, func(t *term.Table) { writeBudgetTable(t, all.Items) })
 		}),
 	}

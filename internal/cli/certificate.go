@@ -87,7 +87,7 @@ func (p *program) certificate(ctx context.Context, r certificateRequest) (keyPai
 
 func (p *program) addCertificateHint(err error) error {
 	if e, ok := errors.AsType[*client.Error](err); ok && e.Kind == client.Unavailable {
-		e.Hint = `until it is back, use an admin talosconfig that was kept for emergencies; "talosctl kubeconfig" makes a kubeconfig from it`
+		e.Hint = `until it is reachable, use your emergency admin talosconfig; "talosctl kubeconfig" creates a kubeconfig from it`
 		return err
 	}
 	return p.addTokenSourceHint(clierr.AddHint(err))
@@ -105,7 +105,7 @@ func (p *program) cachedCertificate(ctx context.Context, r certificateRequest) (
 		timeout = renewalTimeout
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, &client.Error{
-		Kind: client.Unavailable, Message: fmt.Sprintf("the manager at %s did not answer within %s", r.manager.URL, timeout),
+		Kind: client.Unavailable, Message: fmt.Sprintf("the manager at %s did not respond within %s", r.manager.URL, timeout),
 	})
 	defer cancel()
 
@@ -137,7 +137,7 @@ func (p *program) renewCertificate(ctx context.Context, r certificateRequest, fi
 		return pair, err
 	default:
 		p.Notef("warning: %s", term.StripControlChars(err.Error()))
-		p.Notef("warning: without it, your access to %s ends in %s", r.cluster, fleet.FormatDuration(cached.UsableUntil.Sub(p.Now())))
+		p.Notef("warning: without the manager, your access to %s expires in %s", r.cluster, fleet.FormatDuration(cached.UsableUntil.Sub(p.Now())))
 		pair = cached
 		pair.RenewAt = p.Now().Add(shortReuse)
 	}
@@ -176,7 +176,7 @@ func (p *program) fetchCertificate(ctx context.Context, r certificateRequest) (k
 		return keyPair{}, err
 	}
 	if off := now.Sub(cert.At).Abs(); off > fleet.MaxClockSkew {
-		p.Notef("warning: the clocks of this computer and the manager differ by %s", fleet.FormatDuration(off.Round(time.Minute)))
+		p.Notef("warning: the local clock differs from the manager's by %s", fleet.FormatDuration(off.Round(time.Minute)))
 	}
 
 	if isRotating := len(fleet.CertificateFingerprints([]byte(cert.Authorities))) > 1; isRotating || len(cert.Warnings) > 0 {

@@ -119,7 +119,7 @@ func (p *program) suggestCommand(err error) string {
 		return ""
 	}
 	if suggested == "nextInstall" {
-		return ". The command that saves it: " + p.commandLineWith(flag)
+		return ". To save it: " + p.commandLineWith(flag)
 	}
 	return ": " + p.commandLineWith(flag)
 }
@@ -223,12 +223,12 @@ func expectArgs(names ...string) cobra.PositionalArgs {
 				maxArgs = len(args)
 			}
 		}
-		u := &term.UsageError{Hint: cmd.UseLine() + "; more with --help"}
+		u := &term.UsageError{Hint: cmd.UseLine() + "; see --help"}
 		switch {
 		case len(args) < len(required):
 			u.Text = fmt.Sprintf("%s: %s is missing", cmd.CommandPath(), strings.TrimSuffix(required[len(args)], "..."))
 		case len(args) > maxArgs:
-			u.Text = fmt.Sprintf("%s: what is %q?", cmd.CommandPath(), args[maxArgs])
+			u.Text = fmt.Sprintf("%s: unexpected argument %q", cmd.CommandPath(), args[maxArgs])
 		default:
 			return nil
 		}

@@ -86,7 +86,7 @@ func (p *program) withClient(f func(ctx context.Context, c *client.Client, args 
 func (p *program) addTokenSourceHint(err error) error {
 	fromEnvironment := p.token == "" && os.Getenv("TALOS_MANAGER_TOKEN") != ""
 	if e, ok := errors.AsType[*client.Error](err); ok && errors.Is(e, clierr.ErrNotLoggedIn) && fromEnvironment {
-		e.Hint = "it comes from TALOS_MANAGER_TOKEN: unset TALOS_MANAGER_TOKEN, then " + e.Hint
+		e.Hint = "the token comes from TALOS_MANAGER_TOKEN: unset TALOS_MANAGER_TOKEN, then " + e.Hint
 	}
 	return err
 }

@@ -14,8 +14,11 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 )
 
+const clusterHelp = `Manage Talos Linux clusters. To upgrade Kubernetes, use "upgrade-k8s"; to rotate the CA,
+"rotate-ca"; to restore etcd, "recover"; to fix config drift, "apply"; and to import a cluster, "adopt".`
+
 func (p *program) clusterCommand() *cobra.Command {
-	return p.newGroupCommand("cluster", "Talos and Kubernetes clusters", "", append(p.verbCommands("cluster"),
+	return p.newGroupCommand("cluster", "Upgrade, import and restore clusters; rotate CAs; fix drift", clusterHelp, append(p.verbCommands("cluster"),
 		p.clusterCreate(), p.clusterAdopt(), clusterList.build(p), p.clusterShow(), p.clusterHealth(),
 		p.clusterUpdate(), p.clusterReplaceSecrets(), p.clusterLint(), p.clusterBootstrap(), p.clusterEndpoint(),
 		p.clusterTalosconfig(), p.clusterKubeconfig(), p.clusterCredential(), p.clusterAccess(), p.clusterBackup(),
@@ -24,11 +27,10 @@ func (p *program) clusterCommand() *cobra.Command {
 
 func (p *program) clusterCreate() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "create NAME --endpoint URL", Short: "Create a cluster; this changes no server",
-		Long: `Create a cluster with its name, the address of its Kubernetes API, its versions and its secrets. No machine changes: next,
-assign servers to it and install them.
-To take over a cluster that runs already, give the machine config of one of its control planes: its endpoint, versions, networks
-and settings are taken over, too. Then find its nodes with cluster adopt.`,
+		Use: "create NAME --endpoint URL", Short: "Create a cluster record; servers are not changed",
+		Long: `Create a cluster record with a name, Kubernetes API endpoint, versions and secrets. Servers are not changed
+until you assign and install them. To adopt a running cluster, pass a control plane's machine config with --secrets: its
+endpoint, versions, networks and settings are imported too. Then discover its nodes with "cluster adopt".`,
 		Example: `  talos-manager cluster create prod --endpoint https://203.0.113.10:6443
   talos-manager cluster create prod --endpoint https://api.example.com:6443 --firewall
   talos-manager cluster create prod --load-balancer prod-api --cloud-network prod
@@ -53,7 +55,7 @@ and settings are taken over, too. Then find its nodes with cluster adopt.`,
 		return clusterList.showOne(p, v)
 	})
 	f := cmd.Flags()
-	f.String("secrets", "", "secrets to take over, YAML or @FILE: of talosctl gen secrets, Terraform or Pulumi, or the machine config of a control plane")
+	f.String("secrets", "", "existing secrets, as YAML or @FILE: from talosctl gen secrets, Terraform or Pulumi, or a control plane machine config")
 	addStructFlags(cmd, client.NewCluster{})
 	p.completeFlag(cmd, "vswitch", vswitchIDs)
 	p.completeFlag(cmd, "config", configNames)
@@ -65,21 +67,21 @@ and settings are taken over, too. Then find its nodes with cluster adopt.`,
 // printClusterCreated reports a new cluster and suggests the next step.
 func (p *program) printClusterCreated(v client.Cluster, imported bool) {
 	if !imported {
-		p.Notef("cluster %s created; give it servers: talos-manager server assign SERVER… --cluster %s", v.Name, v.Name)
+		p.Notef("cluster %s created; assign servers: talos-manager server assign SERVER… --cluster %s", v.Name, v.Name)
 		if !v.Firewall {
-			p.Notef("to close the ports that it does not need: %s", fleet.Command("cluster firewall", v.Name, "on"))
+			p.Notef("to close unneeded ports: %s", fleet.Command("cluster firewall", v.Name, "on"))
 		}
 		return
 	}
-	p.printList("taken over from the machine config", v.TakenOver)
-	p.printList("not taken over", v.NotTakenOver)
-	p.Notef("cluster %s created; take over its nodes, if they run already: talos-manager cluster adopt %s", v.Name, v.Name)
-	p.Notef("or give it new servers: talos-manager server assign SERVER… --cluster %s", v.Name)
+	p.printList("imported from the machine config", v.TakenOver)
+	p.printList("not imported", v.NotTakenOver)
+	p.Notef("cluster %s created; if its nodes are running, adopt them: talos-manager cluster adopt %s", v.Name, v.Name)
+	p.Notef("or assign new servers: talos-manager server assign SERVER… --cluster %s", v.Name)
 }
 
 var clusterList = listCommand[client.Cluster]{
 	Use:     "list [CLUSTER...]",
-	Short:   "List the clusters",
+	Short:   "List clusters",
 	Example: "  talos-manager cluster list",
 	Names:   clusterNames,
 	List:    (*client.Client).Clusters,
@@ -90,7 +92,7 @@ var clusterList = listCommand[client.Cluster]{
 		t.Header("NAME", "STATE", "CONTROL PLANES", "WORKERS", "TALOS", "KUBERNETES", "ENDPOINT", "BOOTSTRAPPED", "AGE")
 		for _, c := range all {
 			s := c.Servers
-			t.Row(c.Name, conditionWord(c.Condition), fmt.Sprintf("%d/%d ready", s.ReadyControlPlanes, s.ControlPlanes), fmt.Sprintf("%d/%d ready", s.ReadyWorkers, s.Workers),
+			t.Row(c.Name, conditionWord(t, c.Condition), fmt.Sprintf("%d/%d ready", s.ReadyControlPlanes, s.ControlPlanes), fmt.Sprintf("%d/%d ready", s.ReadyWorkers, s.Workers),
 				fleet.FormatVersions(c.TalosVersion, c.WantedTalosVersion), formatKubernetesVersion(c), c.Endpoint, cmp.Or(t.Age(c.BootstrappedAt), "no"), t.Age(c.CreatedAt))
 		}
 	},
@@ -125,7 +127,7 @@ func (p *program) clusterShow() *cobra.Command {
 				t.Field("endpoint", v.Endpoint)
 				t.Field("Talos", fleet.FormatVersions(v.TalosVersion, v.WantedTalosVersion))
 				t.Field("Kubernetes", formatKubernetesVersion(v))
-				t.Field("config form", v.ConfigForm)
+				t.Field("config version", v.ConfigForm)
 				t.Field("config", term.RefName(v.Config))
 				t.Field("schematic", cmp.Or(term.RefName(v.Schematic), "plain"))
 				t.Field("vSwitch", term.RefName(v.VSwitch))
@@ -151,8 +153,8 @@ func formatOnServer(r *client.Ref) string {
 func (p *program) clusterBootstrap() *cobra.Command {
 	w := waitFlags{single: true}
 	cmd := &cobra.Command{
-		Use: "bootstrap CLUSTER", Short: "Start etcd of a new cluster",
-		Long:    "Start etcd of a new cluster. You rarely need this command: the install of the first control plane does it.",
+		Use: "bootstrap CLUSTER", Short: "Bootstrap etcd in a new cluster",
+		Long:    "Bootstrap etcd in a new cluster. This is rarely needed: installing the first control plane does it.",
 		Example: "  talos-manager cluster bootstrap prod --wait", Args: expectArgs("CLUSTER"),
 		ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -167,12 +169,12 @@ func (p *program) clusterEndpoint() *cobra.Command {
 	w := waitFlags{single: true}
 	var dryRun, confirmed bool
 	cmd := &cobra.Command{
-		Use: "endpoint CLUSTER URL", Short: "Change the address of the Kubernetes API of a cluster",
-		Long: `Change the endpoint of a cluster: to correct a typo, after the loss of its server, or to add a load balancer. All running
-nodes get the new one. No node reboots, but the API servers restart one after the other. If a node does not answer, run the
-command again later. It is refused while a node has a machine config that waits for its reboot, or tries one.
-Before Talos 1.14, pods lose their tokens until they restart. This needs --invalidate-tokens.
-At a terminal, you confirm it by its name, or with --yes.`,
+		Use: "endpoint CLUSTER URL", Short: "Change a cluster's Kubernetes API endpoint",
+		Long: `Change a cluster's endpoint on all running nodes, for example to replace a lost server or add a load
+balancer. Nodes do not reboot, but the API servers restart one at a time. If a node is unreachable, run the command
+again later. The change is refused while a node has a staged config or one in try mode. Before Talos 1.14, pod tokens
+become invalid until the pods restart, which requires --invalidate-tokens. In a terminal, type the cluster's name to
+confirm, or pass --yes.`,
 		Example: "  talos-manager cluster endpoint prod https://api.example.com:6443 --wait", Args: expectArgs("CLUSTER", "URL"),
 		ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -192,7 +194,7 @@ At a terminal, you confirm it by its name, or with --yes.`,
 		}),
 	}
 	addStructFlags(cmd, client.ClusterEndpoint{})
-	cmd.Flags().BoolVarP(&confirmed, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(&confirmed, "yes", "y", false, "skip the confirmation prompt")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show what it would do")
 	w.addFlags(cmd)
 	return cmd
@@ -202,11 +204,10 @@ func (p *program) clusterReplaceSecrets() *cobra.Command {
 	var secrets string
 	var confirmed bool
 	cmd := &cobra.Command{
-		Use: "replace-secrets CLUSTER --secrets @FILE", Short: "Use the secrets of an existing cluster for a new one",
-		Long: `Use the secrets of an existing cluster for one that does not run yet, so that its installs join the existing one. Give a
-bundle of talosctl gen secrets, or the machine config of a control plane. The old secrets are lost. This is not possible
-after the first install began.
-At a terminal, you confirm it by its name, or with --yes.`,
+		Use: "replace-secrets CLUSTER --secrets @FILE", Short: "Give a new cluster the secrets of an existing one",
+		Long: `Replace a new cluster's secrets with those of an existing cluster, so that its servers join the existing
+one. Pass a bundle from talosctl gen secrets, or a control plane machine config. The old secrets are lost. This is only
+possible before the first install. In a terminal, type the cluster's name to confirm, or pass --yes.`,
 		Example: "  talos-manager cluster replace-secrets prod --secrets @secrets.yaml\n  talos-manager cluster replace-secrets prod --secrets @controlplane.yaml --yes", Args: expectArgs("CLUSTER"),
 		ValidArgsFunction: p.completeArgs(clusterNames, false),
 	}
@@ -222,17 +223,17 @@ At a terminal, you confirm it by its name, or with --yes.`,
 		if err != nil {
 			return err
 		}
-		if err := p.ConfirmLossIfInteractive(ctx, confirmed, "the secrets that cluster "+v.Name+" has now", v.Name); err != nil {
+		if err := p.ConfirmLossIfInteractive(ctx, confirmed, "the current secrets of cluster "+v.Name, v.Name); err != nil {
 			return err
 		}
 		if v, err = c.ReplaceSecrets(ctx, v.ID, text); err != nil {
 			return err
 		}
-		p.Notef("cluster %s has new secrets: its installs use them from now on", v.Name)
+		p.Notef("secrets of cluster %s replaced; future installs use them", v.Name)
 		return clusterList.showOne(p, v)
 	})
 	cmd.Flags().StringVar(&secrets, "secrets", "", "the secrets, YAML or @FILE; @- is stdin")
-	cmd.Flags().BoolVarP(&confirmed, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(&confirmed, "yes", "y", false, "skip the confirmation prompt")
 
 	return cmd
 }
@@ -240,8 +241,8 @@ At a terminal, you confirm it by its name, or with --yes.`,
 func (p *program) clusterDelete() *cobra.Command {
 	var confirmed bool
 	cmd := &cobra.Command{
-		Use: "delete CLUSTER", Aliases: []string{"rm", "remove"}, Short: "Forget a cluster and its secrets",
-		Long:    "Forget a cluster and its secrets: the manager can then issue no talosconfig or kubeconfig for it. It must have no servers:\n\"down\" removes a cluster with its servers. At a terminal, you confirm it by its name, or with --yes.",
+		Use: "delete CLUSTER", Aliases: []string{"rm", "remove"}, Short: "Delete an empty cluster's record and secrets",
+		Long:    "Delete a cluster's record and secrets. The manager can no longer issue credentials for it. The cluster must be empty:\n\"down\" deletes a cluster with its servers. In a terminal, type its name to confirm, or pass --yes.",
 		Example: "  talos-manager cluster delete test --yes", Args: expectArgs("CLUSTER"),
 		ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -259,7 +260,7 @@ func (p *program) clusterDelete() *cobra.Command {
 			return nil
 		}),
 	}
-	cmd.Flags().BoolVarP(&confirmed, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(&confirmed, "yes", "y", false, "skip the confirmation prompt")
 
 	return cmd
 }

@@ -27,16 +27,17 @@ import (
 )
 
 func (p *program) clusterBackup() *cobra.Command {
-	return p.newGroupCommand("backup", "Back up clusters, and inspect the backups",
-		`A backup is one file with everything needed to recover a cluster: a snapshot of etcd, its secrets, and the machine configs of its control planes. Only
-the recipient can read it. The manager does not have the recipient's secret key.`,
+	return p.newGroupCommand("backup", "Back up etcd and secrets; schedule and test backups",
+		`A backup is one encrypted file with everything needed for disaster recovery: an etcd snapshot, the cluster's
+secrets, and the control plane machine configs. Reading it requires the recipient's private key, which the manager does
+not have.`,
 		append(p.verbCommands("cluster backup"),
 			backupList.build(p), p.backupPlan(), p.backupCheck(), p.backupDrill(), p.backupGet())...)
 }
 
 var backupList = listCommand[client.Backup]{
 	Use:     "list CLUSTER",
-	Short:   "List the backups of a cluster",
+	Short:   "List a cluster's backups",
 	Example: "  talos-manager cluster backup list prod",
 	Names:   clusterNames,
 	ListIn:  (*client.Client).Backups,
@@ -61,10 +62,10 @@ var backupList = listCommand[client.Backup]{
 func (p *program) backupPlan() *cobra.Command {
 	var secret bool
 	cmd := &cobra.Command{
-		Use: "schedule CLUSTER", Short: "Show or set the destination and schedule of a cluster's backups",
-		Long: `Show where backups of a cluster go, who can read them, and how long they are kept. Flags change only what they name.
-The manager tests the destination before it saves the plan.
-Create the recipient's key on a computer outside the cluster, and keep it there: age-keygen -o backups.key`,
+		Use: "schedule CLUSTER", Short: "Show or set a cluster's backup schedule and destination",
+		Long: `Show or set the destination, recipient, interval and retention of a cluster's backups. Omitted flags keep
+their values. The manager tests the destination before saving. Create and keep the recipient's key outside the cluster:
+age-keygen -o backups.key`,
 		Example: `  talos-manager cluster backup schedule prod --to /var/lib/talos-manager/backups --recipient "$(age-keygen -y backups.key)" --every 6h --keep-for 90d
   talos-manager cluster backup schedule prod --to https://fsn1.your-objectstorage.com/backups/prod --key-id ID --secret-stdin --recipient "$(age-keygen -y backups.key)" < secret
   talos-manager cluster backup schedule prod --every ''`,
@@ -72,7 +73,7 @@ Create the recipient's key on a computer outside the cluster, and keep it there:
 	}
 	f := cmd.Flags()
 	addStructFlags(cmd, client.BackupPlan{})
-	f.BoolVar(&secret, "secret-stdin", false, "read the secret of the access key from standard input")
+	f.BoolVar(&secret, "secret-stdin", false, "read the secret access key from stdin")
 	markInputFlags(f, "recipient")
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 		plan, err := c.BackupPlan(ctx, args[0])
@@ -81,7 +82,7 @@ Create the recipient's key on a computer outside the cluster, and keep it there:
 		}
 		changed := readStructFlags(f, &plan) || f.Changed("secret-stdin")
 		if secret {
-			if plan.Secret, err = p.readSecret(ctx, "secret-stdin", "secret of the access key"); err != nil {
+			if plan.Secret, err = p.readSecret(ctx, "secret-stdin", "secret access key"); err != nil {
 				return err
 			}
 		}
@@ -97,16 +98,16 @@ Create the recipient's key on a computer outside the cluster, and keep it there:
 			fmt.Fprintf(p.Err, "warning: %s\n", term.StripControlChars(plan.Warning))
 		}
 		return p.show(plan, func(t *term.Table) {
-			t.Field("backups go to", cmp.Or(plan.To, "nowhere: there are none"))
+			t.Field("destination", cmp.Or(plan.To, "none: backups are disabled"))
 			if plan.To == "" {
 				return
 			}
 			t.Field("access key", plan.KeyID)
 			t.Field("region", plan.Region)
-			t.Field("who can read them", plan.Recipient)
-			t.Field("every", cmp.Or(plan.Every, "only on request"))
+			t.Field("recipient", plan.Recipient)
+			t.Field("interval", cmp.Or(plan.Every, "on demand only"))
 			t.Field("backups kept", cmp.Or(strings.TrimPrefix(strconv.Itoa(plan.Keep), "0"), "all"))
-			t.Field("how long", cmp.Or(plan.KeepFor, "for ever"))
+			t.Field("retention", cmp.Or(plan.KeepFor, "forever"))
 		})
 	})
 	return cmd
@@ -124,21 +125,21 @@ func findBackup(ctx context.Context, c *client.Client, cluster, ref string) (cli
 		}
 	}
 	if ref == "" {
-		return client.Backup{}, fleet.Errorf(fleet.NotFound, "cluster %s has no backup yet", cluster).WithHint("take one: talos-manager cluster backup create %s --wait", cluster)
+		return client.Backup{}, fleet.Errorf(fleet.NotFound, "cluster %s has no backup yet", cluster).WithHint("create one: talos-manager cluster backup create %s --wait", cluster)
 	}
 	return client.Backup{}, fleet.Errorf(fleet.NotFound, "cluster %s has no such backup", cluster).WithHint("list them: talos-manager cluster backup list %s", cluster)
 }
 
 func addBackupFlag(cmd *cobra.Command, ref *string) {
-	cmd.Flags().StringVar(ref, "backup", "", "ID or file name of the backup; the newest by default")
+	cmd.Flags().StringVar(ref, "backup", "", "backup ID or file name; default: the newest")
 }
 
 func (p *program) backupCheck() *cobra.Command {
 	var id, key string
 	cmd := &cobra.Command{
 		Use: "check CLUSTER", Short: "Download a backup and verify it",
-		Long: `Download a backup and verify its checksum. With --identity, also decrypt it and read its whole etcd snapshot.
-Nothing stays on this computer.`,
+		Long: `Download a backup and verify its checksum. With --identity, also decrypt it and read the whole etcd
+snapshot. Nothing is kept on the local machine.`,
 		Example: "  talos-manager cluster backup check prod --identity backups.key", Args: expectArgs("CLUSTER"), ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			var identity []byte
@@ -154,7 +155,7 @@ Nothing stays on this computer.`,
 			}
 			isRecorded := b.SHA256 != ""
 			if !isRecorded && key == "" {
-				return &term.UsageError{Text: "the manager has no checksum of " + b.Name, Hint: "add --identity FILE to verify it"}
+				return &term.UsageError{Text: "the manager has no checksum for " + b.Name, Hint: "add --identity FILE to verify it"}
 			}
 			file, err := downloadBackup(ctx, c, args[0], b)
 			if err != nil {
@@ -162,7 +163,7 @@ Nothing stays on this computer.`,
 			}
 			defer file.Close()
 			if isRecorded {
-				p.Notef("%s has the right checksum: %.1f MB, SHA-256 %s", b.Name, float64(b.Size)/1e6, b.SHA256)
+				p.Notef("%s matches its checksum: %.1f MB, SHA-256 %s", b.Name, float64(b.Size)/1e6, b.SHA256)
 			}
 			if key == "" {
 				return nil
@@ -172,23 +173,23 @@ Nothing stays on this computer.`,
 				return clierr.WithFileName(b.Name, err)
 			}
 			if isRecorded && facts.Revision != b.Revision {
-				return clierr.WithFileName(b.Name, fleet.Errorf(fleet.Invalid, "its snapshot has revision %d, but %d was recorded", facts.Revision, b.Revision).WithHint("take another one: talos-manager cluster backup create %s", args[0]))
+				return clierr.WithFileName(b.Name, fleet.Errorf(fleet.Invalid, "its snapshot has revision %d, but %d was recorded", facts.Revision, b.Revision).WithHint("create a new backup: talos-manager cluster backup create %s", args[0]))
 			}
 			p.Notef("its etcd snapshot is intact: revision %d, members %s. Other files: %s", facts.Revision, strings.Join(facts.Members, ", "), strings.Join(files, ", "))
 			return nil
 		}),
 	}
 	addBackupFlag(cmd, &id)
-	cmd.Flags().StringVar(&key, "identity", "", "file with the secret key of the recipient")
+	cmd.Flags().StringVar(&key, "identity", "", "the recipient's private key file")
 	return cmd
 }
 
 func (p *program) backupGet() *cobra.Command {
 	var id, key, directory string
 	cmd := &cobra.Command{
-		Use: "download CLUSTER --identity FILE", Short: "Download a backup and extract it to a folder",
-		Long: `Download a backup, decrypt it with the key of its recipient, and extract it to a folder: etcd.db, secrets.yaml, about.json, and the machine configs of
-the control planes. To recover a cluster that has lost its etcd: talos-manager cluster recover CLUSTER --snapshot etcd.db`,
+		Use: "download CLUSTER --identity FILE", Short: "Download a backup and extract it to a directory",
+		Long: `Download a backup, decrypt it, and extract it to a directory: etcd.db, secrets.yaml, about.json and the
+control plane machine configs. To restore etcd from it: talos-manager cluster recover CLUSTER --snapshot etcd.db`,
 		Example: "  talos-manager cluster backup download prod --identity backups.key -d prod-backup", Args: expectArgs("CLUSTER"), ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			identity, err := p.readIdentityFile(key)
@@ -201,7 +202,7 @@ the control planes. To recover a cluster that has lost its etcd: talos-manager c
 			}
 			into := cmp.Or(directory, strings.TrimSuffix(b.Name, ".tar.age"))
 			if err := os.Mkdir(into, 0o700); err != nil {
-				return fleet.Errorf(fleet.Conflict, "%w", err).WithHint("name a new folder with -d")
+				return fleet.Errorf(fleet.Conflict, "%w", err).WithHint("specify a new directory with -d")
 			}
 			file, err := downloadBackup(ctx, c, args[0], b)
 			if err == nil {
@@ -211,13 +212,13 @@ the control planes. To recover a cluster that has lost its etcd: talos-manager c
 			if err != nil {
 				return errors.Join(clierr.WithFileName(b.Name, err), os.RemoveAll(into))
 			}
-			p.Notef("%s has the backup of %s. It holds the cluster's secrets unencrypted: delete it when you are done", into, b.At.Local().Format(term.LayoutWithZone))
+			p.Notef("%s contains the backup from %s, including the cluster's unencrypted secrets: delete it when you are done", into, b.At.Local().Format(term.LayoutWithZone))
 			return nil
 		}),
 	}
 	addBackupFlag(cmd, &id)
-	cmd.Flags().StringVar(&key, "identity", "", "file with the secret key of the recipient")
-	cmd.Flags().StringVarP(&directory, "dir", "d", "", "folder to create and write to; by default named after the backup")
+	cmd.Flags().StringVar(&key, "identity", "", "the recipient's private key file")
+	cmd.Flags().StringVarP(&directory, "dir", "d", "", "directory to create; default: the backup's name")
 	must(cmd.MarkFlagRequired("identity"))
 	must(cmd.MarkFlagFilename("identity"))
 	return cmd
@@ -236,7 +237,7 @@ func withDiskFullHint(err error) error {
 	if !errors.Is(err, syscall.ENOSPC) && !errors.Is(err, syscall.EDQUOT) {
 		return err
 	}
-	return fleet.Errorf(fleet.Exhausted, "%w", err).WithHint("make room in %s, or set TMPDIR to a folder on another disk", os.TempDir())
+	return fleet.Errorf(fleet.Exhausted, "%w", err).WithHint("free up space in %s, or set TMPDIR to a directory on another disk", os.TempDir())
 }
 
 // downloadBackup downloads a backup into an unlinked temporary file and verifies its checksum, if it has one.
@@ -252,7 +253,7 @@ func downloadBackup(ctx context.Context, c *client.Client, cluster string, b cli
 	}
 	if got := hex.EncodeToString(sum.Sum(nil)); b.SHA256 != "" && got != b.SHA256 {
 		file.Close()
-		return nil, clierr.WithFileName(b.Name, fleet.Errorf(fleet.Invalid, "it has changed: its SHA-256 is %s, and was %s", got, b.SHA256).WithHint("take another one: talos-manager cluster backup create %s", cluster))
+		return nil, clierr.WithFileName(b.Name, fleet.Errorf(fleet.Invalid, "checksum mismatch: SHA-256 is %s, expected %s", got, b.SHA256).WithHint("create a new backup: talos-manager cluster backup create %s", cluster))
 	}
 	_, err = file.Seek(0, io.SeekStart)
 	return file, err
@@ -266,7 +267,7 @@ func (p *program) readIdentityFile(name string) ([]byte, error) {
 		return nil, err
 	}
 	if err != nil {
-		return nil, fleet.Errorf(fleet.Invalid, "%w", err).WithHint("name the key file from age-keygen with --identity")
+		return nil, fleet.Errorf(fleet.Invalid, "%w", err).WithHint("pass the key file from age-keygen with --identity")
 	}
 	return key, clierr.WithFileName(name, backup.CheckKey(key))
 }
@@ -275,7 +276,7 @@ func (p *program) readIdentityFile(name string) ([]byte, error) {
 func extractBackup(from io.Reader, identity []byte, dir string) (facts snapshot.Facts, otherFiles []string, err error) {
 	err = backup.ReadArchive(from, identity, func(f backup.File) error {
 		if !filepath.IsLocal(f.Name) {
-			return fleet.Errorf(fleet.Invalid, "it has a file called %q", f.Name)
+			return fleet.Errorf(fleet.Invalid, "unexpected file %q in the backup", f.Name)
 		}
 		isSnapshot := f.Name == "etcd.db"
 		if !isSnapshot {

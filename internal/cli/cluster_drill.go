@@ -20,14 +20,14 @@ import (
 func (p *program) backupDrill() *cobra.Command {
 	var ref, key, dir string
 	cmd := &cobra.Command{
-		Use: "test CLUSTER", Short: "Run a restore test of a backup on this computer",
-		Long: `Run a restore test: download a backup, decrypt it, and start the cluster's versions of etcd and the Kubernetes API from it
-on this computer. The test counts nodes and namespaces, and decrypts every Secret with the keys in the backup. It shows no
-Secret, and deletes everything afterwards.
+		Use: "test CLUSTER", Short: "Run a restore test on the local machine",
+		Long: `Run a restore test: download and decrypt a backup, and start the cluster's versions of etcd and the
+Kubernetes API server from it on the local machine. The test counts nodes and namespaces, and decrypts every Secret with
+the keys in the backup. It prints no Secrets, and cleans up afterward.
 
-The cluster does not notice: both programs listen on loopback only, and no controllers run. The manager records the result.
-This needs Linux, 1 GB of memory, and on the first run access to the image registry. Without these, the backup is only verified and the
-command reports "not started". It then exits with an error, as it does if the test fails.`,
+The cluster is not affected: both processes listen only on loopback, and no controllers run. The manager records the
+result. The test requires Linux, 1 GB of memory and, on the first run, access to the image registry. Otherwise, the
+command only verifies the backup, reports "not started", and exits with an error, as for a failed test.`,
 		Example: "  talos-manager cluster backup test prod --identity backups.key", Args: expectArgs("CLUSTER"), ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			identity, err := p.readIdentityFile(key)
@@ -52,17 +52,17 @@ command reports "not started". It then exits with an error, as it does if the te
 				return clierr.WithFileName(b.Name, drillErr)
 			}
 			return errors.Join(drillErr, p.show(d, func(t *term.Table) {
-				t.Field("drill", string(d.Result))
+				t.Field("restore test", string(d.Result))
 				t.Field("backup", b.Name)
 				t.Field("nodes", fmt.Sprint(d.Nodes))
 				t.Field("namespaces", fmt.Sprint(d.Namespaces))
-				t.Field("Secrets", fmt.Sprintf("%d, all could be decrypted", d.Secrets))
+				t.Field("Secrets", fmt.Sprintf("%d, all decrypted", d.Secrets))
 			}))
 		}),
 	}
 	addBackupFlag(cmd, &ref)
-	cmd.Flags().StringVar(&key, "identity", "backups.key", "file with the secret key of the recipient")
-	cmd.Flags().StringVar(&dir, "cache-dir", "", "folder for cached images and the temporary cluster; the default is your user's cache folder")
+	cmd.Flags().StringVar(&key, "identity", "backups.key", "the recipient's private key file")
+	cmd.Flags().StringVar(&dir, "cache-dir", "", "directory for cached images and the temporary cluster; default: your user cache directory")
 	must(cmd.MarkFlagFilename("identity"))
 	must(cmd.MarkFlagDirname("cache-dir"))
 	return cmd

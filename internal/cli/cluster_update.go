@@ -16,10 +16,10 @@ import (
 func (p *program) clusterUpdate() *cobra.Command {
 	var dryRun bool
 	cmd := &cobra.Command{
-		Use: "update CLUSTER", Short: "Change the settings of a cluster",
-		Long: `Change the settings of a cluster. What you do not give stays as it is; an empty config or schematic removes it. The manager
-refuses a change that would break a server. No machine changes. Nodes that run keep their versions until you upgrade them
-with cluster upgrade. New nodes get the Talos version that you give here.`,
+		Use: "update CLUSTER", Short: "Update a cluster's settings",
+		Long: `Update a cluster's settings. Omitted flags keep their values; an empty config or schematic removes it.
+Changes that would break a server are refused. Running nodes are not changed, and keep their versions until "cluster
+upgrade". New nodes get the Talos version that you set here.`,
 		Example: "  talos-manager cluster update prod --config base --reason 'patches in one place'\n  talos-manager cluster update prod --private-network 10.0.0.0/16 --private-mtu 1400 --dry-run",
 		Args:    expectArgs("CLUSTER"), ValidArgsFunction: p.completeArgs(clusterNames, false),
 	}
@@ -33,7 +33,7 @@ with cluster upgrade. New nodes get the Talos version that you give here.`,
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 		change := requestFromFlags[client.ClusterChange](cmd)
 		if change == (client.ClusterChange{Why: change.Why, NextInstall: change.NextInstall}) {
-			return &term.UsageError{Text: "cluster update: no change is given", Hint: "--config NAME, …; more with --help"}
+			return &term.UsageError{Text: "cluster update: no changes specified", Hint: "--config NAME, …; see --help"}
 		}
 		if dryRun {
 			return p.runPlan(ctx, c, client.PlanRequest{Cluster: &client.PlannedCluster{Cluster: args[0], ClusterChange: change}}, false)
@@ -42,12 +42,12 @@ with cluster upgrade. New nodes get the Talos version that you give here.`,
 		if err != nil {
 			return err
 		}
-		p.Notef("cluster %s saved; this changes no machine", v.Name)
+		p.Notef("cluster %s saved; nodes are not changed", v.Name)
 		if change.KubernetesVersion != nil && v.KubernetesProgress != "" {
-			p.Notef("Kubernetes is %s; to finish that: talos-manager cluster upgrade-k8s %s --kubernetes-version %s", formatKubernetesVersion(v), v.Name, *change.KubernetesVersion)
+			p.Notef("Kubernetes is %s; to finish the upgrade: talos-manager cluster upgrade-k8s %s --kubernetes-version %s", formatKubernetesVersion(v), v.Name, *change.KubernetesVersion)
 		}
 		if change.LoadBalancer != nil && v.BalancerEndpoint != "" && v.BalancerEndpoint != v.Endpoint {
-			p.Notef("its endpoint stays; to use the load balancer: %s", fleet.Command("cluster endpoint", v.Name, v.BalancerEndpoint))
+			p.Notef("the endpoint is unchanged; to use the load balancer: %s", fleet.Command("cluster endpoint", v.Name, v.BalancerEndpoint))
 		}
 		if v.SchematicNote != "" {
 			p.Notef("note: %s", v.SchematicNote)
@@ -67,14 +67,14 @@ func formatKubernetesVersion(c client.Cluster) string {
 func (p *program) clusterLint() *cobra.Command {
 	var version string
 	cmd := &cobra.Command{
-		Use: "lint CLUSTER --talos-version VERSION", Short: "Check the patches of a cluster for another Talos version",
-		Long: `Before an upgrade, check the patches of a cluster: show which ones another Talos version refuses or ignores, their
-layers, and which ones can be updated. The exit code is 3 if that version refuses something.`,
+		Use: "lint CLUSTER --talos-version VERSION", Short: "Check a cluster's patches against another Talos version",
+		Long: `Before an upgrade, show which patches another Talos version rejects or ignores, their layers, and which can
+be migrated. The exit code is 3 if that version rejects anything.`,
 		Example: "  talos-manager cluster lint prod --talos-version v1.14.1", Args: expectArgs("CLUSTER"),
 		ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if version == "" {
-				return &term.UsageError{Text: "cluster lint: no version is given", Hint: "--talos-version v1.14.1"}
+				return &term.UsageError{Text: "cluster lint: no version specified", Hint: "--talos-version v1.14.1"}
 			}
 			l, err := c.LintCluster(ctx, args[0], version)
 			if err != nil {
@@ -113,7 +113,7 @@ func upgradeLintError(l client.UpgradeLint) error {
 
 	var reasons []string
 	if rejected > 0 {
-		reasons = append(reasons, fmt.Sprintf("would refuse %d things in patches", rejected))
+		reasons = append(reasons, fmt.Sprintf("would reject %d settings in patches", rejected))
 	}
 	if servers > 0 {
 		reasons = append(reasons, fmt.Sprintf("leaves %d servers without a machine config", servers))
@@ -122,9 +122,9 @@ func upgradeLintError(l client.UpgradeLint) error {
 	if len(reasons) == 0 {
 		return nil
 	}
-	hint := fmt.Sprintf("rewrite them as drafts, and publish these with the upgrade: talos-manager patch migrate LAYER PATCH --talos-version %s --draft", l.To)
+	hint := fmt.Sprintf("migrate them as drafts, and publish those with the upgrade: talos-manager patch migrate LAYER PATCH --talos-version %s --draft", l.To)
 	if l.Form != "" {
-		hint = fmt.Sprintf("the upgrade can bring them up to date, and shows it before: talos-manager cluster upgrade %s --talos-version %s --migrate --plan", l.Cluster.Name, l.To)
+		hint = fmt.Sprintf("the upgrade can migrate them; to preview it: talos-manager cluster upgrade %s --talos-version %s --migrate --dry-run", l.Cluster.Name, l.To)
 	}
 	return &client.Error{
 		Kind: client.Invalid, Message: fmt.Sprintf("cluster %s: Talos %s %s", l.Cluster.Name, l.To, strings.Join(reasons, ", and ")), Hint: hint,
@@ -153,7 +153,7 @@ func (p *program) showUpgradeLint(l client.UpgradeLint) {
 	}
 	p.printConfigWarnings(l.Warnings)
 	if len(l.Patches)+len(l.Broken)+len(l.Warnings) == 0 {
-		p.Notef("nothing found for Talos %s", l.To)
+		p.Notef("no problems found for Talos %s", l.To)
 	}
 }
 
@@ -161,13 +161,13 @@ func (p *program) showUpgradeLint(l client.UpgradeLint) {
 func describeModerniseOutcome(p client.PatchLint) string {
 	switch p.Modernise {
 	case "equal", "equal-on-older":
-		return "modernise rewrites it, proven to mean the same"
+		return "can be migrated, verified as equivalent"
 	case "differs":
-		return "modernise rewrites it, and says what would differ"
+		return "can be migrated, with differences to review"
 	case "":
 		if p.Problem == "" {
-			return "nothing has to be rewritten"
+			return "needs no migration"
 		}
 	}
-	return "it has to be rewritten by hand: " + term.StripControlChars(p.Problem)
+	return "must be migrated manually: " + term.StripControlChars(p.Problem)
 }

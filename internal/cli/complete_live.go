@@ -76,7 +76,7 @@ func skippableStep(o client.Operation) []string {
 	if o.Skippable == "" {
 		return nil
 	}
-	return []string{o.Step}
+	return []string{verb.StepTitle(o.Step)}
 }
 
 // partLister fetches completions that belong to a record, such as the gates of a cluster.

@@ -12,10 +12,10 @@ import (
 )
 
 func (p *program) configCommand() *cobra.Command {
-	return p.newGroupCommand("config", "Configs: named sets of patches; tools for config files",
-		`A config (patch set) is a named set of patches that several clusters and servers can use. Patches are written as for
-talosctl: strategic merge patches, documents or JSON patches. They can use values of each server: ${hostname},
-${private_ip}, ${public_ip}, ${vlan} and ${bootstrap_disk_wwid}. Every save is a new revision.`,
+	return p.newGroupCommand("config", "Manage shared patch sets, and work on config files offline",
+		`A config is a named set of patches that clusters and servers can share. Patches use talosctl's formats:
+strategic merge patches, documents or JSON patches. They can use per-server variables: ${hostname}, ${private_ip},
+${public_ip}, ${vlan} and ${bootstrap_disk_wwid}. Each save creates a revision.`,
 		p.configCreate(), configList.build(p), p.configShow(), p.configUpdate(), configDelete.build(p),
 		p.configRender(), p.configDiff(), p.configLint(), p.configModernise(),
 		p.configGenerate(), p.configPatch(), p.configValidate())
@@ -27,7 +27,7 @@ func addConfigContentFlags(cmd *cobra.Command) {
 	f.String("patch-control-plane", "", "patch for control planes, YAML or @FILE")
 	f.String("patch-worker", "", "patch for workers, YAML or @FILE")
 	addStructFlags(cmd, client.ConfigContents{})
-	f.Bool("no-variables", false, "the patches have no variables: keep each ${…} as it is, for example in scripts")
+	f.Bool("no-variables", false, "do not expand ${…} in the patches, for example in scripts")
 }
 
 // applyConfigContentFlags updates c from the flags that were given.
@@ -92,7 +92,7 @@ func formatPatchNames(c client.ConfigContents) (text string) {
 
 var configList = listCommand[client.Config]{
 	Use:     "list [CONFIG...]",
-	Short:   "List the configs",
+	Short:   "List configs",
 	Example: "  talos-manager config list",
 	Names:   configNames,
 	List:    (*client.Client).Configs,
@@ -142,9 +142,9 @@ func (p *program) configShow() *cobra.Command {
 
 func (p *program) configUpdate() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "update CONFIG", Short: "Change a config",
-		Long: `Change a config. What you do not give stays as it is; an empty patch removes it. The manager refuses a change that would break a
-server, or that conflicts with another one. Running nodes keep their machine config until "cluster apply".`,
+		Use: "update CONFIG", Short: "Update a config",
+		Long: `Update a config. Omitted flags keep their values; an empty patch removes it. Changes that would break a
+server or conflict with another change are refused. Running nodes keep their machine config until "cluster apply".`,
 		Example: "  talos-manager config update base --patch-worker @worker.yaml\n  talos-manager config update base --name common", Args: expectArgs("CONFIG"),
 		ValidArgsFunction: p.completeArgs(configNames, false),
 	}
@@ -155,7 +155,7 @@ server, or that conflicts with another one. Running nodes keep their machine con
 	addNextInstallFlag(cmd, &next)
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 		if cmd.Flags().NFlag() == 0 {
-			return &term.UsageError{Text: "config update: no change is given", Hint: "--patch-all @FILE, …; more with --help"}
+			return &term.UsageError{Text: "config update: no changes specified", Hint: "--patch-all @FILE, …; see --help"}
 		}
 		v, err := c.Config(ctx, args[0])
 		if err != nil {
@@ -173,7 +173,7 @@ server, or that conflicts with another one. Running nodes keep their machine con
 			return err
 		}
 		if v.Revision == old {
-			p.Notef("config %s has the same contents as before, revision %.12s", v.Name, v.Revision)
+			p.Notef("config %s unchanged, revision %.12s", v.Name, v.Revision)
 		} else {
 			p.Notef("config %s saved, revision %.12s", v.Name, v.Revision)
 			p.printOutdatedNodesOfLayer(ctx, c, client.LayerRef{Scope: client.ScopeConfig, Owner: v.ID})

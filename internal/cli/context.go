@@ -26,8 +26,8 @@ func (p *program) currentContext() (contexts.Manager, error) {
 	chosen := cmp.Or(p.context, all.Context)
 	if chosen == "" {
 		return contexts.Manager{}, &term.UsageError{
-			Text: "which manager?",
-			Hint: "log in once: talos-manager login --url URL, or with the manager's password: talos-manager context add NAME --url URL; or name it with --url and --token, or with TALOS_MANAGER_URL and TALOS_MANAGER_TOKEN. If you have none yet: talos-manager up",
+			Text: "no manager configured",
+			Hint: "log in: talos-manager login --url URL, or with the manager's password: talos-manager context add NAME --url URL; or set --url and --token, or TALOS_MANAGER_URL and TALOS_MANAGER_TOKEN. If you have no manager yet: talos-manager up",
 		}
 	}
 	return all.Find(chosen)
@@ -40,17 +40,17 @@ func (p *program) contextNames() []string {
 }
 
 func (p *program) contextCommand() *cobra.Command {
-	return p.newGroupCommand("context", "The managers that commands talk to",
-		"Contexts are in ~/.config/talos-manager/config.yaml, or in the file of TALOS_MANAGER_CONFIG.",
+	return p.newGroupCommand("context", "Switch between managers",
+		"Contexts are stored in ~/.config/talos-manager/config.yaml, or in the file set by TALOS_MANAGER_CONFIG.",
 		p.contextAdd(), p.contextList(), p.contextUse(), p.contextRemove())
 }
 
 func (p *program) contextAdd() *cobra.Command {
 	var withToken, withPassword bool
 	cmd := &cobra.Command{
-		Use: "add NAME --url URL", Short: "Log in to a manager and use it from now on",
-		Long: `Log in to a manager and use it from now on. It asks for the manager's own password, makes an API token for this computer,
-and keeps only the token. Scripts give the password by --password-stdin. People with a name of their own use "login".`,
+		Use: "add NAME --url URL", Short: "Log in to a manager and make it the current context",
+		Long: `Log in to a manager and make it the current context. The command prompts for the admin password, creates an
+API token, and stores only the token. In scripts, use --password-stdin. To log in as your own user, use "login".`,
 		Example: `  talos-manager context add laptop --url http://127.0.0.1:8080
   talos-manager context add prod --url https://manager.example.com
   talos-manager context add prod --url https://manager.example.com --password-stdin < password
@@ -59,7 +59,7 @@ and keeps only the token. Scripts give the password by --password-stdin. People 
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ask := !withToken && p.token == "" && p.IsInteractive()
 			if withToken == withPassword && (withToken || p.token == "" && !ask) {
-				return &term.UsageError{Text: "context add: give either a token or a password", Hint: "--token, --token-stdin or --password-stdin"}
+				return &term.UsageError{Text: "context add: specify either a token or a password", Hint: "--token, --token-stdin or --password-stdin"}
 			}
 			m := contexts.Manager{URL: strings.TrimRight(cmp.Or(p.url, os.Getenv("TALOS_MANAGER_URL")), "/"), Token: p.token}
 			if _, err := client.New(client.Options{URL: m.URL}); err != nil { // check before prompting for a password
@@ -69,9 +69,9 @@ and keeps only the token. Scripts give the password by --password-stdin. People 
 			var err error
 			switch {
 			case withToken:
-				m.Token, err = p.readSecret(cmd.Context(), "token-stdin", "API token of "+m.URL)
+				m.Token, err = p.readSecret(cmd.Context(), "token-stdin", "API token for "+m.URL)
 			case withPassword, ask:
-				password, err = p.readSecret(cmd.Context(), "password-stdin", "password of "+m.URL)
+				password, err = p.readSecret(cmd.Context(), "password-stdin", "password for "+m.URL)
 			}
 			if err != nil {
 				return err
@@ -80,7 +80,7 @@ and keeps only the token. Scripts give the password by --password-stdin. People 
 		},
 	}
 	cmd.Flags().BoolVar(&withToken, "token-stdin", false, "read an API token from stdin")
-	cmd.Flags().BoolVar(&withPassword, "password-stdin", false, "read the password of the web page from stdin")
+	cmd.Flags().BoolVar(&withPassword, "password-stdin", false, "read the admin password from stdin")
 
 	return cmd
 }
@@ -123,7 +123,7 @@ func (p *program) useContext(ctx context.Context, name string, m contexts.Manage
 	if old.Token != m.Token {
 		p.abandonLogin(ctx, old)
 	}
-	p.Notef("context %s is used from now on: %s", name, m.URL)
+	p.Notef("switched to context %s: %s", name, m.URL)
 	return nil
 }
 
@@ -132,13 +132,13 @@ func (p *program) abandonLogin(ctx context.Context, m contexts.Manager) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	if err := p.revokeLogin(ctx, m); err != nil {
-		p.Notef("warning: the login at %s stays valid until it ends: %s", m.URL, term.StripControlChars(err.Error()))
+		p.Notef("warning: the login at %s remains valid until it expires: %s", m.URL, term.StripControlChars(err.Error()))
 	}
 }
 
 func (p *program) contextList() *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Aliases: []string{"ls"}, Short: "List the contexts", Example: "  talos-manager context list", Args: expectArgs(),
+		Use: "list", Aliases: []string{"ls"}, Short: "List contexts", Example: "  talos-manager context list", Args: expectArgs(),
 		RunE: func(*cobra.Command, []string) error {
 			all, err := contexts.Read()
 			if err != nil {
@@ -166,7 +166,7 @@ func (p *program) contextList() *cobra.Command {
 
 func (p *program) contextUse() *cobra.Command {
 	return &cobra.Command{
-		Use: "use NAME", Short: "Use another manager from now on", Example: "  talos-manager context use staging", Args: expectArgs("NAME"),
+		Use: "use NAME", Short: "Switch the current context", Example: "  talos-manager context use staging", Args: expectArgs("NAME"),
 		ValidArgsFunction: cobra.FixedCompletions(p.contextNames(), cobra.ShellCompDirectiveNoFileComp),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var m contexts.Manager
@@ -178,7 +178,7 @@ func (p *program) contextUse() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			p.Notef("context %s is used from now on: %s", args[0], m.URL)
+			p.Notef("switched to context %s: %s", args[0], m.URL)
 			return nil
 		},
 	}
@@ -186,8 +186,8 @@ func (p *program) contextUse() *cobra.Command {
 
 func (p *program) contextRemove() *cobra.Command {
 	return &cobra.Command{
-		Use: "remove NAME", Aliases: []string{"rm"}, Short: "Forget a manager",
-		Long:    `Forget a manager. A token from "login" is revoked. Any other stays valid until it is revoked: talos-manager token delete.`,
+		Use: "remove NAME", Aliases: []string{"rm"}, Short: "Remove a context",
+		Long:    `Remove a context. A token from "login" is revoked. Other tokens remain valid until you run "token delete".`,
 		Example: "  talos-manager context remove staging", Args: expectArgs("NAME"),
 		ValidArgsFunction: cobra.FixedCompletions(p.contextNames(), cobra.ShellCompDirectiveNoFileComp),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -34,12 +34,12 @@ type credentialKind struct {
 func (p *program) clusterTalosconfig() *cobra.Command {
 	cmd := p.credentialsCommand(credentialKind{
 		name: "talosconfig", short: "Create an admin talosconfig",
-		long:  "Create an admin talosconfig. Its endpoints are the control planes of the cluster; talosctl queries one of them unless you name a node.",
+		long:  "Create an admin talosconfig with the control planes as endpoints. talosctl queries one of them unless you specify a node.",
 		fetch: func(c *client.Client) func(context.Context, string) ([]byte, error) { return c.Talosconfig },
 		merge: creds.MergeTalosconfig, envVar: "TALOSCONFIG", homePath: []string{".talos", "config"}, api: "talos",
 		addFlags: func(f *pflag.FlagSet, n *client.NewAccess) {
-			f.StringSliceVar(&n.As, "role", nil, "what it may do: os:admin, os:operator, os:reader, os:etcd:backup (default os:admin)")
-			f.StringVar(&n.For, "user", "", "who will use it, for cluster access list")
+			f.StringSliceVar(&n.As, "role", nil, "Talos roles: os:admin, os:operator, os:reader, os:etcd:backup (default os:admin)")
+			f.StringVar(&n.For, "user", "", "user to show in cluster access list")
 			f.StringSliceVar(&n.Endpoints, "endpoints", nil, "addresses that talosctl connects to (default the control planes)")
 			f.StringSliceVar(&n.Nodes, "nodes", nil, "default nodes for talosctl")
 		},
@@ -54,10 +54,10 @@ func (p *program) clusterKubeconfig() *cobra.Command {
 	var cmd *cobra.Command
 	cmd = p.credentialsCommand(credentialKind{
 		name: "kubeconfig", short: "Fetch a kubeconfig",
-		long: `With --login, fetch a kubeconfig without secrets: kubectl gets certificates of 30 minutes from the manager, with the rights of
-your role. Every role may have one.
+		long: `With --login, fetch a kubeconfig without secrets: kubectl gets 30-minute certificates from the manager, with
+your role's permissions. This is available to every role.
 
-With --user, issue a kubeconfig that lasts. Without either, fetch an admin kubeconfig from a control plane.`,
+With --user, issue a long-lived kubeconfig. With neither flag, fetch an admin kubeconfig from a control plane.`,
 		fetch: func(c *client.Client) func(context.Context, string) ([]byte, error) {
 			if login {
 				merge, _ := cmd.Flags().GetBool("merge")
@@ -69,11 +69,11 @@ With --user, issue a kubeconfig that lasts. Without either, fetch an admin kubec
 		},
 		merge: creds.MergeKubeconfig, envVar: "KUBECONFIG", homePath: []string{".kube", "config"}, api: "kubernetes",
 		addFlags: func(f *pflag.FlagSet, n *client.NewAccess) {
-			f.BoolVar(&login, "login", false, "use your login to the manager, instead of a certificate that lasts")
-			f.StringVar(&n.For, "user", "", "issue it for this user, whose rights come from --role or your own bindings")
-			f.StringVar(&n.Rights, "role", "", "what the user may do: view, edit or admin; the manager makes the binding")
-			f.StringVar(&n.Namespace, "namespace", "", "where --role apply (default the whole cluster); edit needs one")
-			f.StringSliceVar(&n.As, "group", nil, "groups of the user that --user names")
+			f.BoolVar(&login, "login", false, "use your manager login instead of a long-lived certificate")
+			f.StringVar(&n.For, "user", "", "issue it for this user, with permissions from --role or your own RBAC bindings")
+			f.StringVar(&n.Rights, "role", "", "the user's role: view, edit or admin; the manager creates the binding")
+			f.StringVar(&n.Namespace, "namespace", "", "namespace for --role (default cluster-wide); required for edit")
+			f.StringSliceVar(&n.As, "group", nil, "Kubernetes groups for --user")
 		},
 	})
 	cmd.Example = "  talos-manager cluster kubeconfig prod --login --merge\n" + cmd.Example +
@@ -94,8 +94,8 @@ func (p *program) credentialsCommand(kind credentialKind) *cobra.Command {
 		Use: kind.name + " CLUSTER", Short: kind.short,
 		Long: fmt.Sprintf(`%s An event records who fetched it.
 
-It is printed, or written to a file that only you can read. --merge adds it to a file that has other clusters, and makes its
-context the current one: to the file of -f, of %s, or ~/%s.`, kind.long, kind.envVar, strings.Join(kind.homePath, "/")),
+It is printed, or written to a file that only you can read. --merge adds it as the current context to the file set by -f
+or %s, or else to ~/%s.`, kind.long, kind.envVar, strings.Join(kind.homePath, "/")),
 		Example: fmt.Sprintf("  talos-manager cluster %s prod --merge\n  talos-manager cluster %s prod -f %s", kind.name, kind.name, kind.name), Args: expectArgs("CLUSTER"),
 		ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) (err error) {
@@ -130,18 +130,18 @@ context the current one: to the file of -f, of %s, or ~/%s.`, kind.long, kind.en
 				return err
 			}
 			if merge {
-				p.Notef("%s of %s added to %s; its context is the current one now", kind.name, args[0], file)
+				p.Notef("%s for %s merged into %s as the current context", kind.name, args[0], file)
 			} else {
-				p.Notef("%s of %s written to %s", kind.name, args[0], file)
+				p.Notef("%s for %s written to %s", kind.name, args[0], file)
 			}
 			return nil
 		}),
 	}
 	cmd.Flags().StringVarP(&file, "file", "f", "", "write it to this file")
-	cmd.Flags().BoolVar(&merge, "merge", false, "add it to the file, and keep the other clusters in it")
+	cmd.Flags().BoolVar(&merge, "merge", false, "merge it into the file, keeping other clusters")
 	kind.addFlags(cmd.Flags(), &request)
-	cmd.Flags().StringVar(&request.Lasts, "expires", "", "how long it is valid, like 12h or 30d (default a year)")
-	cmd.Flags().BoolVar(&force, "force", false, "replace the file; with --merge: only another cluster of the same name in it")
+	cmd.Flags().StringVar(&request.Lasts, "expires", "", "lifetime, such as 12h or 30d (default one year)")
+	cmd.Flags().BoolVar(&force, "force", false, "overwrite the file; with --merge, only a different cluster of the same name")
 	must(cmd.MarkFlagFilename("file"))
 	return cmd
 }
@@ -152,7 +152,7 @@ func (k credentialKind) addOwnRoleHint(err error, cluster string) error {
 		way := fleet.Command("cluster kubeconfig", cluster, "--login", "--merge")
 		if k.api == "talos" {
 			way = fleet.Command("talosctl", cluster, "--", "version")
-			e.Hint = `use the "node" commands if you may not read secrets, or ` + e.Hint
+			e.Hint = `use the "node" commands if you lack permission to read secrets, or ` + e.Hint
 		}
 		e.Hint = "use your own role: " + way.Command + ". Or " + e.Hint
 	}
@@ -167,7 +167,7 @@ func (p *program) warnIfEndpointDown(ctx context.Context, c *client.Client, ref 
 	}
 	for _, v := range []*client.Vital{cluster.Vitals.API, cluster.Vitals.Endpoint} {
 		if v != nil && !v.OK {
-			p.Notef("warning: this kubeconfig leads to %s, which does not answer the manager. See why: %s", cluster.Endpoint, fleet.Command("cluster health", cluster.Name))
+			p.Notef("warning: this kubeconfig points to %s, which the manager cannot reach. For details: %s", cluster.Endpoint, fleet.Command("cluster health", cluster.Name))
 			return
 		}
 	}
@@ -179,7 +179,7 @@ func (k credentialKind) issue(ctx context.Context, c *client.Client, cluster str
 		return k.fetch(c)(ctx, cluster)
 	}
 	if k.api == "kubernetes" && request.For == "" {
-		return nil, &term.UsageError{Text: "--role, --group and --expires need --user: a control plane issues the admin kubeconfig", Hint: "name the user with --user"}
+		return nil, &term.UsageError{Text: "--role, --group and --expires require --user: the admin kubeconfig is issued by a control plane", Hint: "add --user NAME"}
 	}
 	issued, err := c.GiveAccess(ctx, cluster, request)
 	return []byte(issued.Config), err
@@ -211,7 +211,7 @@ func (k credentialKind) issueAndMerge(ctx context.Context, c *client.Client, ref
 // checkMergeable returns the error that merging the credentials of a cluster into existing would end with.
 func (k credentialKind) checkMergeable(existing []byte, cluster client.Cluster, force bool) error {
 	if _, err := k.merge(existing, []byte("{}"), force); err != nil {
-		return fleet.Errorf(fleet.Invalid, "it is no %s: %w", k.name, cmp.Or(incoming.CheckSyntax(existing), err)).WithHint("name another file with -f, or correct this one")
+		return fleet.Errorf(fleet.Invalid, "not a valid %s: %w", k.name, cmp.Or(incoming.CheckSyntax(existing), err)).WithHint("fix the file, or specify another with -f")
 	}
 	if force || len(cluster.Authorities) == 0 { // an older manager does not name them
 		return nil

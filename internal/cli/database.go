@@ -14,8 +14,8 @@ func (p *program) databaseCommand() *cobra.Command {
 	var config string
 	move := &cobra.Command{
 		Use: "move", Short: "Move the database from SQLite to Postgres",
-		Long: `Move the SQLite database in the data folder to an empty Postgres, and compare both. Stop the manager first. Unfinished operations resume when you
-start it with DATABASE_URL. The old database stays, under another name.`,
+		Long: `Move the SQLite database in the data directory to an empty Postgres database, and verify the copy. Stop the
+manager first. Unfinished operations resume when you start it with DATABASE_URL. The old database is renamed and kept.`,
 		Example: "  DATABASE_URL=postgres://talos:secret@db.example.com/talos talos-manager database move", Args: expectArgs(),
 	}
 	addSettingFlags(move, &config, "data-dir", "database-url", "seal-key", "seal-key-file", "seal-key-command")
@@ -28,11 +28,11 @@ start it with DATABASE_URL. The old database stays, under another name.`,
 		if err != nil {
 			return err
 		}
-		p.Notef("the database has moved: start the manager with the same DATABASE_URL and the same key")
+		p.Notef("database moved: start the manager with the same DATABASE_URL and key")
 		return p.show(m, func(t *term.Table) {
-			t.Field("rows", fmt.Sprintf("%d, the same in both", m.Rows))
+			t.Field("rows", fmt.Sprintf("%d, identical in both", m.Rows))
 			t.Field("old database", m.OldFile)
 		})
 	}
-	return p.newGroupCommand("database", "The manager's own database", "", move)
+	return p.newGroupCommand("database", "Move the manager's database to Postgres", "", move)
 }

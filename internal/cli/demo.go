@@ -13,12 +13,11 @@ func (p *program) demoCommand() *cobra.Command {
 	o := demo.Options{Version: p.build.Version}
 	cmd := &cobra.Command{
 		Use: "demo", Short: "Try it on a simulated Hetzner, without an account",
-		Long: `Try Talos Manager on a simulated Hetzner: the demo starts a manager, adds accounts, creates a cluster and installs its servers,
-until the cluster is healthy. Then it keeps running, so that you can try it. You need no account, and it calls nothing
-outside of this computer.
+		Long: `Try Talos Manager on a simulated Hetzner. The demo starts a manager, adds accounts, and installs a cluster.
+It then keeps running so that you can explore. It needs no account and makes no external connections.
 
-With --story upgrade, each node then gets a newer Talos, one after the other, while a web service in the cluster is probed all the
-time. The demo counts the answers, and fails if one is lost. With --story reboot, the nodes only reboot.`,
+With --story upgrade, it also performs a rolling Talos upgrade while continuously probing a web service in the cluster,
+and fails if any request is lost. With --story reboot, the nodes only reboot.`,
 		Example: `  talos-manager demo
   talos-manager demo --story upgrade
   talos-manager demo --once --servers 20 --faults 7
@@ -32,15 +31,15 @@ time. The demo counts the answers, and fails if one is lost. With --story reboot
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&o.Story, "story", demo.Stories[0], "what it shows: "+strings.Join(demo.Stories, ", "))
-	f.IntVar(&o.Servers, "servers", 5, "how many servers the cluster has")
-	f.Uint64Var(&o.FaultSeed, "faults", 0, "inject faults, chosen by this seed; 0 is none")
-	f.StringVar(&o.Dir, "dir", "talos-manager-demo", "folder for its data, talosconfig, kubeconfig and env.sh")
-	f.BoolVar(&o.Once, "once", false, "exit when the cluster is healthy; the exit code is 0 only then")
-	f.BoolVar(&o.Expose, "expose", false, "make every simulated API reachable on this computer, for hcloud, talosctl and kubectl")
-	f.Float64Var(&o.Speed, "speed", 20, "how many times faster than real time the simulation runs")
-	f.StringVar(&o.Listen, "listen", "", "address of the manager; the default is 127.0.0.1:8080, or a free port if that is taken")
-	f.DurationVar(&o.Timeout, "timeout", o.Timeout, "give up if the cluster is not healthy by then; 0 is 10m")
+	f.StringVar(&o.Story, "story", demo.Stories[0], "scenario to run: "+strings.Join(demo.Stories, ", "))
+	f.IntVar(&o.Servers, "servers", 5, "number of servers in the cluster")
+	f.Uint64Var(&o.FaultSeed, "faults", 0, "seed for fault injection; 0 disables it")
+	f.StringVar(&o.Dir, "dir", "talos-manager-demo", "directory for data, talosconfig, kubeconfig and env.sh")
+	f.BoolVar(&o.Once, "once", false, "exit when done, with code 0 only if the cluster is healthy")
+	f.BoolVar(&o.Expose, "expose", false, "expose the simulated APIs locally, for hcloud, talosctl and kubectl")
+	f.Float64Var(&o.Speed, "speed", 20, "simulation speed, as a multiple of real time")
+	f.StringVar(&o.Listen, "listen", "", "listen address; default: 127.0.0.1:8080, or a free port if that is in use")
+	f.DurationVar(&o.Timeout, "timeout", o.Timeout, "how long to wait for a healthy cluster; 0 means 10m")
 	must(cmd.MarkFlagDirname("dir"))
 	completeFlagValues(cmd, "story", demo.Stories...)
 

@@ -15,9 +15,9 @@ func (p *program) configDiff() *cobra.Command {
 	var version string
 	var exitCode, unified bool
 	cmd := &cobra.Command{
-		Use: "diff OLD NEW", Short: "Show the difference between two machine configs, without a manager",
-		Long: `Show the difference in meaning between two machine configs, field by field. Comments and order do not matter. Secrets are
-never shown. With --talos-version it also says whether a node of that version must reboot for the change.`,
+		Use: "diff OLD NEW", Short: "Compare two machine configs, offline",
+		Long: `Show a semantic diff of two machine configs, ignoring comments and order. Secrets are never shown. With
+--talos-version, also report whether the change requires a reboot on that version.`,
 		Example: "  talos-manager config diff running.yaml desired.yaml --talos-version v1.13.9", Args: expectArgs("OLD", "NEW"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			var texts [2][]byte
@@ -55,9 +55,9 @@ never shown. With --talos-version it also says whether a node of that version mu
 			return nil
 		},
 	}
-	cmd.Flags().StringVar(&version, "talos-version", "", "Talos version of the node that gets the change")
-	cmd.Flags().BoolVar(&exitCode, "exit-code", false, "exit with 5 when they differ")
-	cmd.Flags().BoolVar(&unified, "unified", false, "as a unified diff of the YAML, secrets left out")
+	cmd.Flags().StringVar(&version, "talos-version", "", "Talos version of the target node")
+	cmd.Flags().BoolVar(&exitCode, "exit-code", false, "exit with 5 if they differ")
+	cmd.Flags().BoolVar(&unified, "unified", false, "print a unified YAML diff, with secrets redacted")
 	cmd.MarkFlagsMutuallyExclusive("unified", "talos-version")
 
 	return cmd
@@ -92,7 +92,7 @@ func (p *program) showDiff(d *diff.Diff, prediction *diff.Prediction) error {
 		}{d, prediction}, nil)
 	}
 	if d.Empty() && (prediction == nil || len(prediction.Outcomes) == 0) { // older Talos versions also reboot for changes of form only
-		p.Notef("they mean the same")
+		p.Notef("no differences")
 		return nil
 	}
 	_, err := fmt.Fprint(p.Out, diff.Format(d, prediction))

@@ -24,14 +24,14 @@ func (p *program) serverEdit() *cobra.Command {
 	var e client.ConfigEdit
 	var file string
 	cmd := &cobra.Command{
-		Use: "edit SERVER...", Short: "Change the machine configs of servers in your editor",
-		Long: `Open the machine config of each server in your editor: $TALOS_EDITOR, else $EDITOR, else vi. What you change is kept as the patch
-"edited" of this server. Then its node gets the new config, as with server apply. Nothing is saved before you confirm that.
+		Use: "edit SERVER...", Short: "Edit machine configs in your editor",
+		Long: `Open each server's machine config in $TALOS_EDITOR, $EDITOR or vi. After you confirm, your changes are saved
+as the server's patch "edited" and applied to the node, as with "server apply".
 
-[secret] hides a secret: leave it as it is. If your text is wrong, the editor opens again and says why. If you change nothing, or empty
-the file, nothing happens.
+Leave the [secret] placeholders unchanged. If the config is invalid, the editor reopens with the error. An unchanged or
+empty file cancels the edit.
 
---file takes the whole machine config of one server in place of the editor, like talosctl apply-config. It may hold the cluster's own
+--file reads one server's complete machine config instead, like talosctl apply-config. It may contain the cluster's own
 secrets, or [secret].`,
 		Example: "  talos-manager server edit worker-1 --wait\n  EDITOR='code --wait' talos-manager server edit worker-1 worker-2 --dry-run\n  talos-manager server edit worker-1 -f worker-1.yaml --dry-run", Args: expectArgs("SERVER..."),
 		ValidArgsFunction: p.completeArgs(serverNames, true),
@@ -42,13 +42,13 @@ secrets, or [secret].`,
 			return err
 		}
 		if cmd.Flags().Changed("file") && file == "" {
-			return &term.UsageError{Text: "server edit: --file names no file", Hint: "name one, or leave the flag out to open an editor"}
+			return &term.UsageError{Text: "server edit: --file needs a file name", Hint: "specify a file, or omit the flag to open an editor"}
 		}
 		if file != "" && len(refs) > 1 {
-			return &term.UsageError{Text: "server edit: --file is for one server only", Hint: "a machine config has the name and the disk of its server. For several, save a patch"}
+			return &term.UsageError{Text: "server edit: --file is for one server only", Hint: "a machine config contains its server's name and disk. For several servers, add a patch"}
 		}
 		if !e.DryRun && options["yes"] != true && !p.IsInteractive() {
-			return &term.UsageError{Text: "server edit: there is no terminal to confirm the changes to the nodes", Hint: "add --yes, or --dry-run"}
+			return &term.UsageError{Text: "server edit: confirmation required, but there is no terminal", Hint: "add --yes to confirm, or --dry-run"}
 		}
 		if err := checkServersExist(ctx, c, refs); err != nil {
 			return err
@@ -76,9 +76,9 @@ secrets, or [secret].`,
 	})
 
 	p.addOptionFlags(cmd, verb.ConfigApplyVerb(), "patch", "as", "layer") // the patch is what the editor changes
-	cmd.Flags().BoolVar(&e.DryRun, "dry-run", false, "only show the patch that your change becomes")
-	cmd.Flags().StringVarP(&file, "file", "f", "", "file with the whole machine config, or - for stdin; no editor opens")
-	cmd.Flags().StringVar(&e.Why, "reason", "", "reason, for the history")
+	cmd.Flags().BoolVar(&e.DryRun, "dry-run", false, "only show the resulting patch")
+	cmd.Flags().StringVarP(&file, "file", "f", "", "read the complete machine config from this file, or - for stdin, instead of an editor")
+	cmd.Flags().StringVar(&e.Why, "reason", "", "reason to record in the history")
 	addNextInstallFlag(cmd, &e.NextInstall)
 	w.addFlags(cmd)
 	return cmd
@@ -113,7 +113,7 @@ func (p *program) editMachineConfig(ctx context.Context, c *client.Client, ref s
 		case err != nil:
 			return nil, err
 		case strings.TrimSpace(text) == "" || strings.TrimSpace(text) == strings.TrimSpace(e.From):
-			p.Notef("%s: you changed nothing", s.Name)
+			p.Notef("%s: no changes made", s.Name)
 			return nil, nil
 		case rejection != nil && strings.TrimSpace(text) == strings.TrimSpace(e.To):
 			return nil, errors.Join(rejection, p.keepUnsavedEdits(e))
@@ -144,7 +144,7 @@ func describeTrial(s client.Server) string {
 	if s.Trial.Patch != "" {
 		what = fmt.Sprintf("patch %s of %s", s.Trial.Patch, s.Trial.Layer)
 	}
-	return fmt.Sprintf("%s, until %s. To keep it: %s. To take it back now: %s",
+	return fmt.Sprintf("%s, until %s. To keep it: %s. To revert it now: %s",
 		what, s.Trial.Until.Local().Format("15:04:05 MST"), fleet.Command("server keep", s.Arg()), fleet.Command("server revert", s.Arg()))
 }
 
@@ -154,11 +154,11 @@ const editHeaderPrefix = "#: "
 // editHeader returns the comment lines above the config in the editor, including the last error.
 func editHeader(server string, rejection error) string {
 	lines := []string{
-		"Machine config of " + server + ", as the settings make it. Save your changes and close the editor.",
-		"[secret] hides a secret: leave it as it is. To stop, change nothing, or empty the file.",
+		"Saved machine config of " + server + ". Save your changes and close the editor.",
+		"Leave [secret] placeholders unchanged. An unchanged or empty file cancels the edit.",
 	}
 	if rejection != nil {
-		why := append([]string{"", "This is wrong:"}, strings.Split(strings.TrimSpace(term.StripControlChars(rejection.Error())), "\n")...)
+		why := append([]string{"", "Error:"}, strings.Split(strings.TrimSpace(term.StripControlChars(rejection.Error())), "\n")...)
 		if hint := hintOf(rejection); hint != "" {
 			why = append(why, strings.Split(term.StripControlChars(hint), "\n")...)
 		}
@@ -192,7 +192,7 @@ func (p *program) runEditor(file, text string) (string, error) {
 	cmd := exec.Command("sh", "-c", editor+` "$1"`, "sh", file)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = p.In, p.Out, p.Err
 	if err := cmd.Run(); err != nil {
-		return "", &term.UsageError{Text: fmt.Sprintf("the editor %s ended with: %v. Nothing was changed", editor, err), Hint: "name another: EDITOR=nano"}
+		return "", &term.UsageError{Text: fmt.Sprintf("editor %s failed: %v. Nothing was changed", editor, err), Hint: "set another editor: EDITOR=nano"}
 	}
 
 	changed, err := os.ReadFile(file)

@@ -15,7 +15,7 @@ func (p *program) editFromFile(ctx context.Context, c *client.Client, ref, file 
 		return nil, err
 	}
 	if len(text) == 0 {
-		return nil, &term.UsageError{Text: "--file: it is empty", Hint: "give the whole machine config"}
+		return nil, &term.UsageError{Text: "--file: the file is empty", Hint: "pass the complete machine config"}
 	}
 	s, err := c.Server(ctx, ref)
 	if err != nil {

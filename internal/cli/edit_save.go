@@ -61,7 +61,7 @@ func (p *program) saveAndApplyEdits(ctx context.Context, c *client.Client, edits
 		options["yes"] = true
 	}
 	if err = p.confirmAndStart(ctx, c, verb.ConfigApplyVerb(), nodes, options, w); err != nil {
-		p.Notef("your changes are saved")
+		p.Notef("changes saved")
 	}
 	return err
 }
@@ -99,15 +99,15 @@ func (p *program) showEdits(ctx context.Context, c *client.Client, edits []pendi
 func (p *program) reportSavedEdit(e pendingEdit) {
 	name := e.server.Name
 	if len(e.patches) == 0 {
-		p.Notef("%s: the settings give this machine config without a patch edited", name)
+		p.Notef("%s: this machine config needs no \"edited\" patch", name)
 	} else {
 		p.Notef("%s: saved as patch edited of server/%s", name, name)
 	}
 	switch {
 	case e.server.State == "known" || e.server.State == "installing":
-		p.Notef("%s runs no Talos yet: it gets this config with its install", name)
+		p.Notef("%s is not running Talos yet: it gets this config when it is installed", name)
 	case e.NextInstall:
-		p.Notef("%s keeps the config that it has until its next install", name)
+		p.Notef("%s keeps its current config until its next install", name)
 	}
 }
 
@@ -125,7 +125,7 @@ func (p *program) keepUnsavedEdits(edits ...pendingEdit) error {
 		if err := errors.Join(err, f.Close()); err != nil {
 			return err
 		}
-		p.Notef("%s: nothing was saved. Your text is in %s", e.server.Name, f.Name())
+		p.Notef("%s: nothing was saved. Your edits are in %s", e.server.Name, f.Name())
 	}
 	return nil
 }
@@ -135,6 +135,6 @@ func unappliedEditsError(nodes []string) error {
 	if len(nodes) == 0 {
 		return nil
 	}
-	return fleet.Errorf(fleet.Refused, "what you changed for %s is saved, but not applied", strings.Join(nodes, ", ")).
+	return fleet.Errorf(fleet.Refused, "your changes to %s are saved, but not applied", strings.Join(nodes, ", ")).
 		WithHint("%s", fleet.Command("server apply", strings.Join(nodes, " ")))
 }

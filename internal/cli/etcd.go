@@ -21,11 +21,11 @@ is lost, see "cluster recover".`, append(p.verbCommands("etcd"),
 			p.etcdMembers(), p.etcdStatus(), p.etcdAlarms(), p.etcdForfeit(), p.etcdRemove(), p.etcdSnapshots())...)
 }
 
-const etcdHelp = "Each member is queried separately. If there is a problem, the error names it and suggests a fix, and the exit code is 1."
+const etcdHelp = "Each member is queried separately. If there is a problem, the command suggests a fix and exits with 1."
 
 func (p *program) etcdMembers() *cobra.Command {
 	return &cobra.Command{
-		Use: "members CLUSTER", Short: "List the members of etcd", Long: "List the members of etcd. " + etcdHelp,
+		Use: "members CLUSTER", Short: "List etcd members", Long: "List etcd members. " + etcdHelp,
 		Example: "  talos-manager etcd members prod", Args: expectArgs("CLUSTER"), ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			e, err := c.Etcd(ctx, args[0])
@@ -45,7 +45,7 @@ func (p *program) etcdMembers() *cobra.Command {
 func (p *program) etcdStatus() *cobra.Command {
 	return &cobra.Command{
 		Use: "status CLUSTER", Short: "Show the status of each etcd member",
-		Long: "Show the status of each etcd member: who leads, how many changes it is behind, how large its database is, and how much of it is in\nuse. " + etcdHelp,
+		Long: "Show each etcd member's status: leadership, replication lag, database size, and space in use. " + etcdHelp,
 		Args: expectArgs("CLUSTER"), Example: "  talos-manager etcd status prod", ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			e, err := c.Etcd(ctx, args[0])
@@ -56,12 +56,12 @@ func (p *program) etcdStatus() *cobra.Command {
 				if e.Voters == 0 { // the returned error has the reason
 					return
 				}
-				t.Field("quorum", fmt.Sprintf("%d of %d members run, %d are needed", e.Running, e.Voters, e.Quorum))
+				t.Field("quorum", fmt.Sprintf("%d of %d members running, %d required", e.Running, e.Voters, e.Quorum))
 				fmt.Fprintln(t)
 				t.Row("MEMBER", "STATE", "VOTE", "BEHIND", "DATABASE", "IN USE", "VERSION")
 				for _, m := range e.Members {
 					if m.Size == 0 {
-						t.Row(cmp.Or(m.Hostname, m.ID), cmp.Or(m.State, "no answer"), formatVote(m), "", "", "", "")
+						t.Row(cmp.Or(m.Hostname, m.ID), cmp.Or(m.State, "unreachable"), formatVote(m), "", "", "", "")
 						continue
 					}
 					t.Row(cmp.Or(m.Hostname, m.ID), m.State, formatVote(m), fmt.Sprint(m.Behind), fleet.FormatBytes(m.Size), fmt.Sprintf("%d%%", m.InUse*100/m.Size), m.Version)
@@ -74,7 +74,7 @@ func (p *program) etcdStatus() *cobra.Command {
 func (p *program) etcdAlarms() *cobra.Command {
 	var disarm bool
 	cmd := &cobra.Command{
-		Use: "alarms CLUSTER", Short: "List the alarms of etcd",
+		Use: "alarms CLUSTER", Short: "List etcd alarms",
 		Long:    `After a NOSPACE alarm, etcd rejects writes. Free space with "etcd defragment", then run "etcd disarm".`,
 		Example: "  talos-manager etcd alarms prod", Args: expectArgs("CLUSTER"), ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -103,8 +103,8 @@ func (p *program) etcdAlarms() *cobra.Command {
 func (p *program) etcdForfeit() *cobra.Command {
 	return &cobra.Command{
 		Use: "forfeit CLUSTER [MEMBER]", Short: "Transfer etcd leadership to another member",
-		Long: `Transfer etcd leadership to another member, for example before maintenance on its server. Talos chooses the next leader. With MEMBER, nothing
-happens if another one leads. All members must be healthy.`,
+		Long: `Transfer etcd leadership, for example before maintenance on the leader. Talos chooses the next leader. With
+MEMBER, nothing happens unless that member is the leader. All members must be healthy.`,
 		Example: "  talos-manager etcd forfeit prod\n  talos-manager etcd forfeit prod control-plane-1", Args: expectArgs("CLUSTER", "[MEMBER]"), ValidArgsFunction: p.completeAfter(clusterNames, etcdMemberNames),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			e, err := c.ForfeitEtcdLeadership(ctx, args[0], strings.Join(args[1:], ""))
@@ -113,7 +113,7 @@ happens if another one leads. All members must be healthy.`,
 			}
 			for _, m := range e.Members {
 				if m.Leader {
-					p.Notef("%s leads etcd of %s now", cmp.Or(m.Hostname, m.ID), args[0])
+					p.Notef("%s is now the etcd leader of %s", cmp.Or(m.Hostname, m.ID), args[0])
 				}
 			}
 			return p.showEtcdAfterChange(args[0], e)
@@ -138,9 +138,8 @@ func (p *program) etcdRemove() *cobra.Command {
 	var confirmed bool
 	cmd := &cobra.Command{
 		Use: "remove CLUSTER MEMBER", Aliases: []string{"remove-member"}, Short: "Remove a dead member from etcd",
-		Long: `Remove a member from etcd whose server is lost for good. The command rejects a running member, and a member that etcd needs for its quorum.
-MEMBER is its hostname, its ID or its server.
-You confirm it by its name, or with --yes.`,
+		Long: `Remove an etcd member whose server is permanently lost. Running members, and members required for quorum,
+are refused. MEMBER is a hostname, member ID or server. Type its name to confirm, or pass --yes.`,
 		Example: "  talos-manager etcd remove prod control-plane-3", Args: expectArgs("CLUSTER", "MEMBER"), ValidArgsFunction: p.completeAfter(clusterNames, etcdMemberNames),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			e, err := c.Etcd(ctx, args[0])
@@ -174,7 +173,7 @@ You confirm it by its name, or with --yes.`,
 			return p.showEtcdAfterChange(args[0], e)
 		}),
 	}
-	cmd.Flags().BoolVarP(&confirmed, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(&confirmed, "yes", "y", false, "skip the confirmation prompt")
 	return cmd
 }
 

@@ -15,7 +15,7 @@ import (
 func (p *program) eventCommand() *cobra.Command {
 	var f client.EventFilter
 	list := &cobra.Command{
-		Use: "list", Aliases: []string{"ls"}, Short: "List what happened, newest first",
+		Use: "list", Aliases: []string{"ls"}, Short: "List events, newest first",
 		Example: "  talos-manager event list\n  talos-manager event list --subject server --target worker-1", Args: expectArgs(),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			l, err := c.Events(ctx, f)
@@ -46,14 +46,14 @@ func (p *program) eventCommand() *cobra.Command {
 		}),
 	}
 	fs := list.Flags()
-	fs.StringVar(&f.Subject, "subject", "", "only about this: "+strings.Join(fleet.EventSubjects, ", "))
-	fs.StringVar(&f.Target, "target", "", "only about the record with this id, or the server, cluster or account of this name; with --subject rule, the rule")
-	fs.IntVar(&f.Limit, "limit", 50, "maximum number")
-	fs.StringVar(&f.Before, "before", "", "only entries before this id")
+	fs.StringVar(&f.Subject, "subject", "", "filter by subject: "+strings.Join(fleet.EventSubjects, ", "))
+	fs.StringVar(&f.Target, "target", "", "filter by record ID, or by server, cluster or account name; with --subject rule, by rule name")
+	fs.IntVar(&f.Limit, "limit", 50, "maximum number of events")
+	fs.StringVar(&f.Before, "before", "", "only events before this ID")
 	p.markServerFlag(list, "target", eventTarget)
 	completeFlagValues(list, "subject", fleet.EventSubjects...)
 
-	return p.newGroupCommand("event", "What happened: who did what, and what the manager noticed", "", list)
+	return p.newGroupCommand("event", "List events: user actions and detected changes", "", list)
 }
 
 // unknownTargetHint returns the manager's suggestion if the filter's target does not exist, or "".

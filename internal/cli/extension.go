@@ -15,9 +15,9 @@ import (
 )
 
 func (p *program) extensionCommand() *cobra.Command {
-	return p.newGroupCommand("extension", "System extensions of your own: create them, and install them on nodes",
-		`A system extension adds files to Talos, and often a service: a privileged container that Talos runs. "init" creates the
-files of one, and "install" brings them to the nodes of a cluster. "init", "lint" and "build" need no manager.
+	return p.newGroupCommand("extension", "Build and install custom system extensions",
+		`A system extension adds files to Talos, and often a service that runs as a privileged container. "init"
+scaffolds an extension, and "install" rolls it out to a cluster. "init", "lint" and "build" need no manager.
 
 For official extensions, use a schematic. See docs/guides/extensions.md.`,
 		p.extensionInit(), p.extensionLint(), p.extensionInstall(), extensionList.build(p), p.extensionRemove(),
@@ -28,10 +28,10 @@ func (p *program) extensionInit() *cobra.Command {
 	var t extension.Template
 	var dir string
 	cmd := &cobra.Command{
-		Use: "init NAME", Short: "Create the files of an extension with a service",
-		Long: `Create an extension in a new folder: its manifest, the file of its service, and a place for its program.
+		Use: "init NAME", Short: "Scaffold an extension with a service",
+		Long: `Create an extension in a new directory: a manifest, a service definition, and a place for the binary.
 
-A program is a static Linux program, or a script together with what runs it. You can give one for each architecture.`,
+Use a static Linux binary, or a script together with its interpreter. You can pass one per architecture.`,
 		Example: `  talos-manager extension init hello-world --binary ./hello --author "Platform team"
   talos-manager extension init hello-world --binary ./hello-amd64 --binary ./hello-arm64`, Args: expectArgs("NAME"),
 	}
@@ -44,7 +44,7 @@ A program is a static Linux program, or a script together with what runs it. You
 		}
 		p.Notef("extension %s created in %s", t.Name, dir)
 		if len(t.Programs) == 0 {
-			p.Notef("hint: put its program at %s", filepath.Join(dir, "rootfs", extension.ContainerDir, t.Name, t.Name))
+			p.Notef("hint: put its binary at %s", filepath.Join(dir, "rootfs", extension.ContainerDir, t.Name, t.Name))
 		}
 		p.suggestExtensionInstall(dir)
 		return p.show(files, func(tab *term.Table) {
@@ -54,18 +54,18 @@ A program is a static Linux program, or a script together with what runs it. You
 		})
 	}
 	f := cmd.Flags()
-	f.StringVar(&dir, "dir", "", "folder; the default is the name")
-	f.StringArrayVar(&t.Programs, "binary", nil, "program that the service runs, may be given once for each architecture")
-	f.StringVar(&t.Version, "version", "", `version of the extension (default "v1.0.0")`)
-	f.StringVar(&t.Author, "author", "", "who made it")
-	f.StringVar(&t.Description, "description", "", "what it is for")
-	f.StringVar(&t.Talos, "talos-version", "", `Talos versions that it works on (default ">= v1.6.0")`)
+	f.StringVar(&dir, "dir", "", "directory to create; default: NAME")
+	f.StringArrayVar(&t.Programs, "binary", nil, "binary that the service runs; repeat for each architecture")
+	f.StringVar(&t.Version, "version", "", `extension version (default "v1.0.0")`)
+	f.StringVar(&t.Author, "author", "", "author for the manifest")
+	f.StringVar(&t.Description, "description", "", "description for the manifest")
+	f.StringVar(&t.Talos, "talos-version", "", `compatible Talos versions (default ">= v1.6.0")`)
 	must(cmd.MarkFlagDirname("dir"))
 	return cmd
 }
 
 func (p *program) suggestExtensionInstall(dir string) {
-	p.Notef("hint: to put it on nodes: %s", fleet.Command("extension install", term.QuoteForShell(dir), "--cluster", fleet.NamePlaceholder))
+	p.Notef("hint: to install it: %s", fleet.Command("extension install", term.QuoteForShell(dir), "--cluster", fleet.NamePlaceholder))
 }
 
 // extensionLintResult is the JSON and YAML output of extension lint.
@@ -81,8 +81,8 @@ func (p *program) extensionLint() *cobra.Command {
 	o := extension.LintOptions{ForImager: true}
 	cmd := &cobra.Command{
 		Use: "lint DIR", Short: "Check an extension",
-		Long: `Find everything that stops Talos from using an extension, or its service from starting: with file, line and field, and what to
-write instead. The exit code is 3 if there is an error. Warnings are no error.`,
+		Long: `Find problems that would prevent Talos from loading an extension or starting its service. Each finding has a
+file, line, field and suggested fix. The exit code is 3 if there are errors; warnings do not affect it.`,
 		Example: "  talos-manager extension lint hello-world --talos-version v1.13.9", Args: expectArgs("DIR"),
 	}
 	cmd.RunE = func(_ *cobra.Command, args []string) error {
@@ -105,7 +105,7 @@ write instead. The exit code is 3 if there is an error. Warnings are no error.`,
 		}
 		return problems.Err()
 	}
-	cmd.Flags().StringVar(&o.Talos, "talos-version", "", "Talos version that it must work on; the default is what the manifest says")
+	cmd.Flags().StringVar(&o.Talos, "talos-version", "", "Talos version to check against; default: from the manifest")
 	cmd.ValidArgsFunction = completeDirectory
 
 	return cmd
@@ -140,18 +140,18 @@ func (p *program) extensionBuild() *cobra.Command {
 	var o extension.PushOptions
 	cmd := &cobra.Command{
 		Use: "build DIR", Short: "Build an extension into an OCI image",
-		Long: `Build an OCI image of an extension for each architecture: into a folder, into FILE.tar, or to a registry. The same folder
-always gives the same digests. Correct all errors first.
+		Long: `Build an OCI image of an extension for each architecture, and write it to a directory, FILE.tar or a
+registry. Builds are reproducible. Fix all lint errors first.
 
-The image is for the imager of Talos, as --system-extension-image. The manager's nodes need none: "extension install" takes the
-folder. For a registry, log in with docker login.`,
+Use the image with the Talos imager's --system-extension-image. Managed nodes do not need it: "extension install" takes
+the directory. To push to a registry, run docker login first.`,
 		Example: `  talos-manager extension build hello-world --output image
   talos-manager extension build hello-world --push ghcr.io/me/hello-world:v1.0.0
   talos-manager extension build hello-world --arch arm64 --push localhost:5000/hello-world`, Args: expectArgs("DIR"),
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if to == "" && push == "" {
-			return &term.UsageError{Text: "extension build: give --output or --push", Hint: cmd.UseLine()}
+			return &term.UsageError{Text: "extension build: specify --output or --push", Hint: cmd.UseLine()}
 		}
 		e, problems, err := extension.Lint(args[0], extension.LintOptions{ForImager: true})
 		if err != nil {
@@ -183,10 +183,10 @@ folder. For a registry, log in with docker login.`,
 		return p.showBuiltImages(images)
 	}
 	f := cmd.Flags()
-	f.StringVar(&to, "output", "", "folder to write an OCI image layout to, or FILE.tar")
-	f.StringVar(&push, "push", "", "image name in a registry, to push it there; the default tag is the version of the extension")
-	f.StringSliceVar(&architectures, "arch", nil, "amd64, arm64 or both; the default is all that it has programs for")
-	f.BoolVar(&o.PlainHTTP, "plain-http", false, "the registry has no TLS; not needed for localhost")
+	f.StringVar(&to, "output", "", "directory for an OCI image layout, or FILE.tar")
+	f.StringVar(&push, "push", "", "image reference to push to; the default tag is the extension's version")
+	f.StringSliceVar(&architectures, "arch", nil, "amd64, arm64 or both; default: all that have binaries")
+	f.BoolVar(&o.PlainHTTP, "plain-http", false, "connect to the registry without TLS; not needed for localhost")
 	must(cmd.MarkFlagDirname("output"))
 	completeFlagValues(cmd, "arch", extension.Architectures()...)
 	cmd.ValidArgsFunction = completeDirectory

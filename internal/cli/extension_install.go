@@ -30,13 +30,13 @@ func (p *program) extensionInstall() *cobra.Command {
 	o := extensionOperation{onCluster: verb.InstallClusterExtension, onServer: verb.InstallServerExtension}
 	cmd := &cobra.Command{
 		Use: "install EXTENSION", Short: "Install an extension on a cluster or a server",
-		Long: `Install an extension on all nodes of a cluster, or on one server. EXTENSION is its folder, a tar, tar.gz or zip file of that
-folder, or the name or ID of an earlier upload. Files are checked and uploaded first, also in a dry run.
+		Long: `Install an extension on all nodes of a cluster, or on one server. EXTENSION is a directory, a tar, tar.gz or
+zip archive of it, or the name or ID of an earlier upload. Files are checked and uploaded first, even in a dry run.
 
-Each node installs its Talos again with the extension, and reboots. One node goes first, alone. Upgrades keep the extension, and
-new nodes get it. A new version replaces the old one. A server's own extension wins over its cluster's of the same name.
+Each node reinstalls Talos with the extension and reboots, starting with one canary. Upgrades keep the extension, and
+new nodes get it. A new version replaces the old one. A server's extension overrides a cluster's of the same name.
 
-It asks you to type the name before it begins. Scripts add --yes.`,
+Type the name to confirm, or pass --yes.`,
 		Example: `  talos-manager extension install hello-world --cluster prod --wait
   talos-manager extension install hello-world.tar.gz --server db-1 --dry-run`, Args: expectArgs("EXTENSION"),
 	}
@@ -69,10 +69,10 @@ func (p *program) extensionRemove() *cobra.Command {
 	o := extensionOperation{onCluster: verb.RemoveClusterExtension, onServer: verb.RemoveServerExtension}
 	cmd := &cobra.Command{
 		Use: "remove EXTENSION", Aliases: []string{"rm"}, Short: "Remove an extension from a cluster or a server",
-		Long: `Remove an extension, by its name, from the cluster or the server that it was installed on. Each node installs its Talos again
-without it, and reboots. What its service wrote to the disks stays, and so do patches for it.
+		Long: `Remove an extension, by name, from the cluster or server that it was installed on. Each node reinstalls
+Talos without it and reboots. Its data on disk and its patches are kept.
 
-It asks you to type the name before it begins. Scripts add --yes.`,
+Type the name to confirm, or pass --yes.`,
 		Example: `  talos-manager extension remove hello-world --cluster prod --wait
   talos-manager extension remove hello-world --server db-1 --dry-run`, Args: expectArgs("EXTENSION"),
 		ValidArgsFunction: p.completeArgs(uploadedExtensionNames, false),
@@ -101,11 +101,11 @@ func (p *program) addExtensionFlags(cmd *cobra.Command, o *extensionOperation) {
 func (o extensionOperation) checkFlags(cmd *cobra.Command) error {
 	command := "extension " + cmd.Name()
 	if (o.cluster == "") == (o.server == "") {
-		return &term.UsageError{Text: command + ": give either --cluster or --server", Hint: cmd.CommandPath() + " EXTENSION --cluster CLUSTER"}
+		return &term.UsageError{Text: command + ": specify either --cluster or --server", Hint: cmd.CommandPath() + " EXTENSION --cluster CLUSTER"}
 	}
 	for _, flag := range []string{"nodes", "max-unavailable"} {
 		if o.server != "" && cmd.Flags().Changed(flag) {
-			return &term.UsageError{Text: command + ": --" + flag + " is for a cluster", Hint: "leave it out, or give --cluster in place of --server"}
+			return &term.UsageError{Text: command + ": --" + flag + " applies only to a cluster", Hint: "omit it, or use --cluster instead of --server"}
 		}
 	}
 	return nil
@@ -138,17 +138,17 @@ func (p *program) uploadOrFindExtension(ctx context.Context, c *client.Client, r
 	case ref == stdinName, statErr == nil && (isFile || strings.ContainsAny(ref, `./\`)): // a file with a plain name is more likely the extension's program
 		added, err = p.uploadExtensionArchive(ctx, c, ref)
 	case isFile, strings.ContainsAny(ref, `/\`):
-		return e, fleet.Errorf(fleet.NotFound, "%w", statErr).WithHint("name the extension's folder, or an archive of it")
+		return e, fleet.Errorf(fleet.NotFound, "%w", statErr).WithHint("specify the extension's directory or archive")
 	default:
 		e, err = c.OwnExtension(ctx, ref)
 		if failed, ok := errors.AsType[*client.Error](err); ok && failed.Kind == client.NotFound {
-			err = fleet.Errorf(fleet.NotFound, "%s is neither a folder or archive here, nor an uploaded extension", ref).
-				WithHint("see the uploads: %s", fleet.Command("extension list", ""))
+			err = fleet.Errorf(fleet.NotFound, "%s is not a local directory, an archive or an uploaded extension", ref).
+				WithHint("list the uploads: %s", fleet.Command("extension list", ""))
 		}
 		return e, err
 	}
 	if err == nil {
-		p.Notef("extension %s %s is uploaded as %s", added.Name, term.StripControlChars(added.Version), added.ID)
+		p.Notef("extension %s %s uploaded as %s", added.Name, term.StripControlChars(added.Version), added.ID)
 	}
 	return added.OwnExtension, err
 }
@@ -197,14 +197,14 @@ func uploadWarnings(added client.AddedExtension) extension.Problems {
 func (p *program) suggestServiceCommands(node string, e client.OwnExtension, ended bool) {
 	var when string
 	if !ended {
-		when = "when it has ended, "
+		when = "when it has finished, "
 	}
 	switch {
 	case node == "":
 	case len(e.Services) == 0:
-		p.Notef("%ssee it on the node: %s", when, fleet.Command("node system", node))
+		p.Notef("%sverify it on the node: %s", when, fleet.Command("node system", node))
 	default:
-		p.Notef("%ssee it run: %s\nthen read its log: %s", when, fleet.Command("node services", node), fleet.Command("node logs", node, e.Services[0]))
+		p.Notef("%scheck the service: %s\nthen read its log: %s", when, fleet.Command("node services", node), fleet.Command("node logs", node, e.Services[0]))
 	}
 }
 

@@ -16,12 +16,12 @@ const maxUsersShown = 2
 
 var extensionList = listCommand[client.OwnExtension]{
 	Use:   "list",
-	Short: "List the uploaded extensions, and where they run",
-	Long: `List the uploaded extensions, the newest upload of a name first. NODES counts the nodes that were last seen to run one.
-USED BY names the clusters and servers that should run it. An upload that nothing uses is deleted after a week.`,
+	Short: "List uploaded extensions and where they run",
+	Long: `List uploaded extensions, newest first for each name. NODES counts the nodes last seen running an upload.
+USED BY lists the clusters and servers that should run it. Unused uploads are deleted after a week.`,
 	Example: "  talos-manager extension list",
 	List:    (*client.Client).OwnExtensions,
-	Noun:    "extensions of your own",
+	Noun:    "custom extensions",
 	Hint:    "create one: talos-manager extension init NAME",
 	Write:   writeExtensions,
 }

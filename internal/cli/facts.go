@@ -19,11 +19,11 @@ func writeFacts(t *term.Table, s client.Server) {
 		t.Field("installed", fmt.Sprintf("%s, for cluster %s, %s", cmp.Or(i.Serial, i.Disk, "on a disk without a serial number"), cmp.Or(i.Cluster, "unknown"), t.Ago(i.At)))
 	}
 	if l := s.Lost; l != nil {
-		t.Field("given up", fmt.Sprintf("as node %s (%s) of %s, %s", l.Hostname, l.Role, cmp.Or(l.Cluster, "an unknown cluster"), t.Ago(l.At)))
+		t.Field("detached", fmt.Sprintf("as node %s (%s) of %s, %s", l.Hostname, l.Role, cmp.Or(l.Cluster, "an unknown cluster"), t.Ago(l.At)))
 	}
-	t.Field("UUID for Talos", s.UUIDOverride)
+	t.Field("UUID override", s.UUIDOverride)
 	if f := s.Facts; s.RanAs != "" && (f == nil || s.RanAs != cmp.Or(s.UUIDOverride, f.UUID)) {
-		t.Field("Talos ran as", s.RanAs)
+		t.Field("last Talos UUID", s.RanAs)
 	}
 
 	t.Field("host keys", strings.Join(s.HostKeys, " "))
@@ -33,7 +33,7 @@ func writeFacts(t *term.Table, s client.Server) {
 		return
 	}
 
-	t.Field("facts of", t.Ago(f.At))
+	t.Field("facts collected", t.Ago(f.At))
 	t.Field("UUID", f.UUID)
 	writeMachineFacts(t, *f)
 	t.Block("interfaces", alignColumns(lists.Map(f.NICs, nicRow)))
@@ -43,11 +43,11 @@ func writeFacts(t *term.Table, s client.Server) {
 
 	t.Block("arrays", alignColumns(lists.Map(f.Arrays, arrayRow)))
 	t.Block("boot menu", alignColumns(lists.Map(f.BootEntries, bootRow)))
-	t.Block("found changed", strings.Join(lists.Map(s.Changes, func(c client.Change) string {
+	t.Block("detected changes", strings.Join(lists.Map(s.Changes, func(c client.Change) string {
 		return term.WrapText(c.At.Local().Format(term.LayoutWithZone)+"  "+c.Text, term.MaxTextWidth-2)
 	}), "\n"))
 	t.Block("UUID problem", term.WrapText(s.UUIDProblem, term.MaxTextWidth-2))
-	t.Block("mail to the provider", s.UUIDMail)
+	t.Block("email to the provider", s.UUIDMail)
 }
 
 // factsCommandFor returns the subcommand that collects this server's facts.
@@ -84,7 +84,7 @@ func writeMachineFacts(t *term.Table, f client.Facts) {
 		}
 		t.Field("clock", term.FormatDuration(offset.Abs())+" "+direction)
 	}
-	t.Field("lacks programs", strings.Join(f.MissingTools, " "))
+	t.Field("missing tools", strings.Join(f.MissingTools, " "))
 }
 
 func nicRow(n client.NIC) []string {
@@ -107,7 +107,7 @@ func formatDisk(d client.Disk) string {
 		kind += " hard disk"
 	}
 	lines := []string{strings.Join(strings.Fields(strings.Join([]string{fleet.FormatBytes(d.SizeBytes), kind, d.Model}, " ")), " ")}
-	id := cmp.Or(d.ID, "(no identity: it cannot be named in an assignment)")
+	id := cmp.Or(d.ID, "(no ID: cannot be used in an assignment)")
 	if d.Serial != "" && d.ID != "serial:"+d.Serial {
 		id += "  serial number " + d.Serial
 	}
@@ -155,7 +155,7 @@ func arrayRow(a client.Array) []string {
 func bootRow(e client.BootEntry) []string {
 	var notes []string
 	if e.Current {
-		notes = append(notes, "booted now")
+		notes = append(notes, "current boot")
 	}
 	if e.Next {
 		notes = append(notes, "next boot")

@@ -34,7 +34,7 @@ func addStructFlags(cmd *cobra.Command, request any, except ...string) {
 		case splitsAtCommas(f):
 			flags.StringSliceP(name, short, nil, help)
 		case f.Kind == reflect.Slice:
-			flags.StringArrayP(name, short, nil, help+"; may be given several times, '' for none")
+			flags.StringArrayP(name, short, nil, help+"; repeatable, '' for none")
 		default:
 			flags.StringP(name, short, "", help)
 		}

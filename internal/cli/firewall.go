@@ -28,12 +28,12 @@ type firewallCommand struct {
 
 func (p *program) clusterFirewall() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "firewall CLUSTER [on|off|check]", Short: "Open and close the ports of a cluster",
+		Use: "firewall CLUSTER [on|off|check]", Short: "Open and close a cluster's ports, such as 443",
 		Long: `The firewall closes all ports that a cluster does not need, in Talos and at the provider. Required traffic
 between nodes stays open.
 
-Flags change only the settings that they name. A change lists the ports that will close, and asks for confirmation. It
-is then tested on one node before the others get it. No node reboots.`,
+Omitted flags keep their values. A change lists the ports that will close, and asks for confirmation. It is then tested
+on one node before the others get it. Nodes do not reboot.`,
 		Example: "  # open port 443 on all workers\n  talos-manager firewall enable prod --port 443",
 		Args:    expectArgs("CLUSTER", "[ACTION]"),
 		ValidArgsFunction: func(cmd *cobra.Command, args []string, word string) ([]cobra.Completion, cobra.ShellCompDirective) {
@@ -51,11 +51,11 @@ is then tested on one node before the others get it. No node reboots.`,
 
 func (f *firewallCommand) addFlags(cmd *cobra.Command) {
 	f.flags.StringArrayVar(&f.ports, "port", nil, "open a port on workers, or replace the custom rule of that name: "+
-		"443, 53/udp or 'NAME: tcp 80,443', optionally with 'from NETWORKS' or 'from cluster', "+
+		"443, 53/udp or 'NAME: tcp 80,443', optionally with 'from CIDRS' or 'from cluster', "+
 		"and 'on controlplanes' or 'on all'; or just http, https, web or nodeports")
-	f.flags.StringSliceVar(&f.removed, "remove-port", nil, "close the own port of this name")
+	f.flags.StringSliceVar(&f.removed, "remove-port", nil, "remove the custom rule with this name")
 	addStructFlags(cmd, client.FirewallSettings{})
-	f.flags.BoolVarP(&f.confirmed, "yes", "y", false, "do not ask")
+	f.flags.BoolVarP(&f.confirmed, "yes", "y", false, "skip the confirmation prompt")
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only show what would be open and closed")
 	f.wait.addFlags(cmd)
 
@@ -104,9 +104,9 @@ func (f *firewallCommand) run(ctx context.Context, c *client.Client, args []stri
 func (f *firewallCommand) checkAction(action string) error {
 	switch given := f.givenFilters(); {
 	case !slices.Contains([]string{"", "on", "off", "check"}, action):
-		return &term.UsageError{Text: fmt.Sprintf("cluster firewall: what is %q?", action), Hint: "use on, off or check; without a word, it shows the firewall"}
+		return &term.UsageError{Text: fmt.Sprintf("cluster firewall: unexpected argument %q", action), Hint: "use firewall show, enable, disable or check"}
 	case action != "on" && action != "off" && len(given) > 0:
-		return &term.UsageError{Text: "cluster firewall: " + given[0] + " is for a change", Hint: "write on or off after the name of the cluster"}
+		return &term.UsageError{Text: "cluster firewall: " + given[0] + " applies only to a change", Hint: "use firewall enable or firewall disable"}
 	}
 	return nil
 }
@@ -122,7 +122,7 @@ func (f *firewallCommand) changedSettings(s client.FirewallSettings) (client.Fir
 		case slices.Contains(names, firewall.PortName(name)): // written as it was added, such as 443/tcp
 			dropped = append(dropped, firewall.PortName(name))
 		default:
-			return s, fleet.Errorf(fleet.NotFound, "the firewall has no own port %q", name).WithHint("it has %s", cmp.Or(strings.Join(names, ", "), "none"))
+			return s, fleet.Errorf(fleet.NotFound, "the firewall has no custom rule %q", name).WithHint("custom rules: %s", cmp.Or(strings.Join(names, ", "), "none"))
 		}
 	}
 	readStructFlags(f.flags, &s)
@@ -173,7 +173,7 @@ func (f *firewallCommand) confirm(ctx context.Context, preview client.Firewall) 
 
 	switch {
 	case !f.IsInteractive():
-		return fleet.Errorf(fleet.Refused, "the firewall of %s would change, and nobody is at a terminal to confirm it", preview.Cluster).WithHint("add --yes if you want that")
+		return fleet.Errorf(fleet.Refused, "confirmation required to change the firewall of %s, but there is no terminal", preview.Cluster).WithHint("add --yes to confirm")
 	case preview.Settings.On:
 		return f.ConfirmYes(ctx, "Close all other ports of "+preview.Cluster+"?")
 	}
@@ -188,5 +188,5 @@ func (p *program) checkFirewall(ctx context.Context, c *client.Client, cluster s
 	if err := p.show(check, func(t *term.Table) { writeFirewallCheck(t, check) }); err != nil || len(check.Faults) == 0 {
 		return err
 	}
-	return fleet.Errorf(fleet.Refused, "the check of cluster %s has found %s", cluster, fleet.FormatCount(len(check.Faults), "fault"))
+	return fleet.Errorf(fleet.Refused, "the firewall check of cluster %s found %s", cluster, fleet.FormatCount(len(check.Faults), "problem"))
 }

@@ -13,7 +13,7 @@ import (
 
 func (p *program) showFirewall(f client.Firewall) error {
 	if f.State == client.FirewallOff && p.Output == "table" {
-		defer p.NoteWrapped("to close the ports that are not needed: " + fleet.Command("cluster firewall", f.Cluster, "on").String())
+		defer p.NoteWrapped("to close unneeded ports: " + fleet.Command("cluster firewall", f.Cluster, "on").String())
 	}
 	return p.show(f, func(t *term.Table) {
 		t.Field("firewall", f.Summary)
@@ -34,7 +34,7 @@ func (p *program) showFirewall(f client.Firewall) error {
 // writeFirewallRules writes what is open, and the exceptions.
 func writeFirewallRules(t *term.Table, f client.Firewall) {
 	if !f.Settings.On {
-		writeSentence(t, "", "Without the firewall, every port of the nodes is open, unless patches or rules of your own close it.")
+		writeSentence(t, "", "Without the firewall, all node ports are open unless your own patches or rules close them.")
 	}
 	if len(f.Services) == 0 {
 		return
@@ -108,7 +108,7 @@ func writeSentence(t *term.Table, label, text string) {
 
 func writeFirewallCheck(t *term.Table, check client.FirewallCheck) {
 	if len(check.Ports) > 0 {
-		writeSentence(t, "", "Ports. MEASURED is what the manager has tried. MANAGER and OTHERS are derived from the rules.")
+		writeSentence(t, "", "Ports. MEASURED is the manager's test result. MANAGER and OTHERS are derived from the rules.")
 		t.Row("NODES", "SERVICE", "PORT", "MEASURED", "MANAGER", "OTHERS")
 		for _, p := range check.Ports {
 			t.Row(p.Nodes.Label, p.Service, fmt.Sprintf("%s %d", p.Protocol, p.Port), markFault(p.Measured, p.Fault), p.Manager, p.Stranger)
@@ -116,7 +116,7 @@ func writeFirewallCheck(t *term.Table, check client.FirewallCheck) {
 		fmt.Fprintln(t)
 	}
 	if len(check.Paths) > 0 {
-		writeSentence(t, "", "Paths between nodes. MTU, for nodes/pods, is derived. LARGE is what was measured with packets of that size.")
+		writeSentence(t, "", "Paths between nodes. MTU (nodes/pods) is derived. LARGE is the test result for packets of that size.")
 		t.Row("VIA", "REACH", "MTU", "LARGE", "FROM -> TO")
 		for _, p := range check.Paths {
 			t.Row(p.Via, markFault(p.Reach+", "+p.ReachBasis, p.Fault), formatMTU(p.MTU)+"/"+formatMTU(p.PodMTU), p.Large, p.From.Label+" -> "+p.To.Label)
@@ -128,11 +128,11 @@ func writeFirewallCheck(t *term.Table, check client.FirewallCheck) {
 		writeSentence(t, "note", note)
 	}
 	for _, fault := range check.Faults {
-		writeSentence(t, "fault (!)", fault.Text)
+		writeSentence(t, "problem (!)", fault.Text)
 		writeSentence(t, "hint", fault.Hint)
 	}
 	if len(check.Faults) == 0 {
-		writeSentence(t, "", "No fault was found.")
+		writeSentence(t, "", "No problems found.")
 	}
 }
 

@@ -21,11 +21,12 @@ func (p *program) exportCommand() *cobra.Command {
 	o := fleetOutput{replace: true}
 	var schema bool
 	cmd := &cobra.Command{
-		Use: "export", Short: "Write the fleet as YAML files",
-		Long: `Write accounts, schematics, configs, clusters, rules, assignments, groups of workers and alert channels as YAML, for Git and for apply -f.
+		Use: "export", Short: "Export the configuration as YAML files (GitOps)",
+		Long: `Export accounts, schematics, configs, clusters, rules, assignments, node pools and alert channels as YAML,
+for Git and apply -f.
 
-The documents refer to secrets by name. --seal adds the secrets as a SOPS file; a new manager needs them. If your key opens the
-folder's sealed file, and its values and recipients are the same, that file stays as it is.`,
+Documents reference secrets by name. --seal adds the secrets as a SOPS file, which a new manager needs. An existing
+sealed file is left untouched if your key decrypts it and its values and recipients are unchanged.`,
 		Example: "  talos-manager export --dir fleet\n  talos-manager export --dir fleet --seal @recipients.txt\n  talos-manager export --schema > fleet.schema.json", Args: expectArgs(),
 	}
 	export := p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
@@ -47,7 +48,7 @@ folder's sealed file, and its values and recipients are the same, that file stay
 		return err
 	}
 	o.addFlags(cmd)
-	cmd.Flags().BoolVar(&schema, "schema", false, "print the JSON schema of the files instead; it needs no manager")
+	cmd.Flags().BoolVar(&schema, "schema", false, "print the JSON schema instead; needs no manager")
 	cmd.MarkFlagsMutuallyExclusive("schema", "dir")
 	cmd.MarkFlagsMutuallyExclusive("schema", "seal")
 	return cmd
@@ -61,10 +62,10 @@ type fleetInput struct {
 
 func (in *fleetInput) addFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.StringArrayVarP(&in.paths, "file", "f", nil, "file or folder with the fleet's documents; - is stdin (repeatable)")
-	f.BoolVar(&in.request.Prune, "prune", false, "remove the records that earlier files had and these lack")
+	f.StringArrayVarP(&in.paths, "file", "f", nil, "configuration file or directory, or - for stdin (repeatable)")
+	f.BoolVar(&in.request.Prune, "prune", false, "remove previously applied records that are no longer in the files")
 	f.BoolVar(&in.request.NextInstall, "next-install", false, "if a change would break a running node, save it for the node's next install")
-	f.StringSliceVar(&in.request.Remove, "allow-delete", nil, "these members may be destroyed, and go first, if the files make their group smaller")
+	f.StringSliceVar(&in.request.Remove, "allow-delete", nil, "servers that may be deleted, and are deleted first, if the files scale down their pool")
 	must(cmd.MarkFlagFilename("file", "yaml", "yml", "json"))
 }
 
@@ -73,23 +74,25 @@ func (in *fleetInput) checkArgs(cmd *cobra.Command, args []string) error {
 	if len(in.paths) == 0 || len(args) == 0 {
 		return nil
 	}
-	return &term.UsageError{Text: fmt.Sprintf("%s: what is %q?", cmd.CommandPath(), args[0]), Hint: "write -f before each file, or name their folder"}
+	return &term.UsageError{Text: fmt.Sprintf("%s: unexpected argument %q", cmd.CommandPath(), args[0]), Hint: "pass -f before each file, or specify their directory"}
 }
 
 func (p *program) applyCommand() *cobra.Command {
 	var in fleetInput
 	var confirmed, dryRun bool
 	cmd := &cobra.Command{
-		Use: "apply -f FILE|FOLDER|-", Short: "Save what YAML files define, all or nothing",
-		Long: `Show what the files change, ask, and save all or nothing. This changes records only; cluster apply brings them to the nodes.
+		Use: "apply -f FILE|DIR|-", Short: "Save YAML files to the manager (GitOps), not to nodes",
+		Long: `Show what the files change, ask for confirmation, and save atomically. This updates the manager's records;
+"cluster apply" rolls them out to nodes.
 
-A folder means its *.yaml, *.yml and *.json at any depth, without names that begin with a dot. SOPS files are decrypted on this
-computer, with SOPS_AGE_KEY, SOPS_AGE_KEY_FILE or the other keys that sops would use.
+Directories are searched recursively for *.yaml, *.yml and *.json, skipping dotfiles. SOPS files are decrypted locally,
+with SOPS_AGE_KEY, SOPS_AGE_KEY_FILE or the other keys that sops would use.
 
-If the fleet changes between the plan and your answer, you get the new plan and the question again. With --yes, it makes up to
-three plans, and stops if a new plan removes something that the first did not.
+If the records change before you confirm, you are prompted again with a new plan. With --yes, the command plans up to
+three times, and stops if a new plan removes something that the first did not.
 
-Groups of workers order and destroy servers. --yes does not agree to that: add --max-monthly and --allow-delete, as the plan says.`,
+Node pools create and delete servers. --yes does not confirm that: add --max-monthly and --allow-delete, as the plan
+shows.`,
 		Example: "  talos-manager apply -f fleet\n  talos-manager apply -f fleet --prune --yes",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(in.paths) > 0 {
@@ -113,14 +116,14 @@ Groups of workers order and destroy servers. --yes does not agree to that: add -
 	}
 	in.addFlags(cmd)
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show the changes, like plan -f")
-	cmd.Flags().BoolVarP(&confirmed, "yes", "y", false, "do not ask")
-	cmd.Flags().StringVar(&in.request.Monthly, "max-monthly", "", "with --yes: the most that the changed groups of workers may cost a month, net")
+	cmd.Flags().BoolVarP(&confirmed, "yes", "y", false, "skip the confirmation prompt")
+	cmd.Flags().StringVar(&in.request.Monthly, "max-monthly", "", "with --yes: maximum net monthly cost of the changed node pools")
 	return cmd
 }
 
 // missingFilesError suggests both -f and cluster apply, because either may be meant.
 func missingFilesError(args []string) error {
-	cluster, path := fleet.NamePlaceholder, "FOLDER"
+	cluster, path := fleet.NamePlaceholder, "DIR"
 	if len(args) > 0 {
 		if _, err := os.Stat(args[0]); err == nil {
 			path = term.QuoteForShell(args[0])
@@ -128,7 +131,7 @@ func missingFilesError(args []string) error {
 			cluster = term.QuoteForShell(args[0])
 		}
 	}
-	return &term.UsageError{Text: "apply: -f is missing", Hint: fmt.Sprintf("to save files: %s\nto bring saved settings to nodes: %s",
+	return &term.UsageError{Text: "apply: -f is missing", Hint: fmt.Sprintf("to save files: %s\nto apply saved machine configs to nodes: %s",
 		fleet.Command("apply", "", "-f", path), fleet.Command("cluster apply", cluster))}
 }
 
@@ -186,13 +189,13 @@ func (p *program) confirmAndApplyFiles(ctx context.Context, c *client.Client, in
 			return plan, applyErr
 		}
 		if confirmed && attempt == maxUnattendedPlans {
-			return plan, fleet.Errorf(fleet.Conflict, "nothing was saved: the fleet changed after each of %d plans", attempt).WithHint("try again")
+			return plan, fleet.Errorf(fleet.Conflict, "nothing was saved: the records changed after each of %d plans", attempt).WithHint("try again")
 		}
 		if more := addedRemovals(first, plan); confirmed && len(more) > 0 {
-			return plan, fleet.Errorf(fleet.Conflict, "nothing was saved: the fleet has changed, and the new plan also removes %s", term.SummarizeNames(more)).
-				WithHint("run the command again if you want that")
+			return plan, fleet.Errorf(fleet.Conflict, "nothing was saved: the records have changed, and the new plan also removes %s", term.SummarizeNames(more)).
+				WithHint("run the command again to accept that")
 		}
-		p.Notef("\nThe fleet has changed since that plan, so nothing was saved. The new plan:\n")
+		p.Notef("\nThe records have changed since that plan, so nothing was saved. New plan:\n")
 	}
 }
 
@@ -222,7 +225,7 @@ func (p *program) approveFleetPlan(ctx context.Context, plan client.FleetPlan, c
 		}
 	}
 	if !dialog.IsInteractive() {
-		return fleet.Errorf(fleet.Refused, "nothing was saved: nobody is at a terminal to confirm it").WithHint("add --yes if you want these changes")
+		return fleet.Errorf(fleet.Refused, "nothing was saved: confirmation required, but there is no terminal").WithHint("add --yes to confirm")
 	}
 	question := "Save " + fleet.FormatCount(len(plan.Changes), "change")
 	if removed := removals(plan); len(removed) > 0 {
@@ -244,7 +247,7 @@ func checkConsentFlags(needed, given client.GroupConsent) error {
 	if len(flags) == 0 {
 		return nil
 	}
-	return fleet.Errorf(fleet.Refused, "nothing was saved: --yes does not agree to ordering or destroying servers").WithHint("if you want that, add %s", strings.Join(flags, " "))
+	return fleet.Errorf(fleet.Refused, "nothing was saved: --yes does not confirm ordering or deleting servers").WithHint("to confirm, add %s", strings.Join(flags, " "))
 }
 
 // removals names the records that a plan removes, and then the fields, such as patches.
@@ -277,7 +280,7 @@ func (p *program) reportAppliedFiles(ctx context.Context, c *client.Client, plan
 		p.Notef("saved %s", fleet.FormatCount(len(plan.Changes), "change"))
 		p.printOutdatedClusters(ctx, c, plan.Configs)
 		for _, u := range plan.Configs.Upgrades {
-			p.NoteWrapped(fmt.Sprintf("to bring the new image to %s: %s", fleet.FormatCount(len(u.Servers), "node"), u.Command))
+			p.NoteWrapped(fmt.Sprintf("to roll out the new image to %s: %s", fleet.FormatCount(len(u.Servers), "node"), u.Command))
 		}
 		p.printFileWarnings(slices.DeleteFunc(slices.Clone(plan.Warnings), func(w client.FileProblem) bool { return w.Hint == "" }))
 	}
@@ -301,9 +304,9 @@ func (p *program) printOutdatedClusters(ctx context.Context, c *client.Client, p
 		}
 	}
 	for _, cluster := range slices.Sorted(maps.Keys(counts)) {
-		p.NoteWrapped(fmt.Sprintf("to bring it to %s: %s", fleet.FormatCount(counts[cluster], "node"), fleet.Command("cluster apply", cluster)))
+		p.NoteWrapped(fmt.Sprintf("to apply it to %s: %s", fleet.FormatCount(counts[cluster], "node"), fleet.Command("cluster apply", cluster)))
 		if policy, err := c.Policy(ctx, cluster); err == nil && policy.Apply && !policy.Stopped {
-			p.Notef("or leave that to the cluster's policy, in a maintenance window")
+			p.Notef("or let the cluster's policy apply it in a maintenance window")
 		}
 	}
 }

@@ -92,7 +92,7 @@ func (c *fileCollector) addArgument(stdin io.Reader, path string) error {
 
 	found, err := c.addFolder(path, realPath(path))
 	if err == nil && !found {
-		return fleet.Errorf(fleet.Invalid, "the folder %s has no *.yaml, *.yml or *.json files", path).WithHint("name the folder that has the fleet's files")
+		return fleet.Errorf(fleet.Invalid, "directory %s has no *.yaml, *.yml or *.json files", path).WithHint("specify the directory with your configuration files")
 	}
 	return err
 }
@@ -126,14 +126,14 @@ func (c *fileCollector) addFolder(dir, root string) (found bool, err error) {
 func (c *fileCollector) addEntry(path, root string) (found bool, err error) {
 	info, err := os.Stat(path)
 	if err != nil {
-		return false, fleet.Errorf(fleet.Invalid, "%w", err).WithHint("if it is a symbolic link to nothing or to itself, remove it")
+		return false, fleet.Errorf(fleet.Invalid, "%w", err).WithHint("if it is a broken or circular symbolic link, remove it")
 	}
 	if !info.IsDir() && !slices.Contains([]string{".yaml", ".yml", ".json"}, strings.ToLower(filepath.Ext(path))) {
 		return false, nil
 	}
 	if rel, err := filepath.Rel(root, realPath(path)); err != nil || !filepath.IsLocal(rel) {
-		return false, fleet.Errorf(fleet.Invalid, "%s is a symbolic link that leads out of the folder", path).
-			WithHint("remove the link; if you want its target, name that with another -f")
+		return false, fleet.Errorf(fleet.Invalid, "%s is a symbolic link that points outside the directory", path).
+			WithHint("remove the link, and pass its target with another -f if you need it")
 	}
 
 	switch {
@@ -173,7 +173,7 @@ func (c *fileCollector) add(name string, r io.Reader, isPipe bool) error {
 		return fleet.Errorf(fleet.Invalid, "%s is empty", name).WithHint("check the command that writes to it")
 	case c.size > client.MaxFleetBytes || len(c.files) == maxFleetFiles:
 		return fleet.Errorf(fleet.Invalid, "%s: the limit is %d MiB in %d files", name, client.MaxFleetBytes>>20, maxFleetFiles).
-			WithHint("name a folder that has only the fleet's files")
+			WithHint("specify a directory that contains only configuration files")
 	}
 
 	file, err := fleetfile.Decode(name, raw)
@@ -203,9 +203,9 @@ func realPath(path string) string {
 }
 
 func notAFileError(path string) error {
-	return fleet.Errorf(fleet.Invalid, "%s is a pipe, socket or device, not a file", path).WithHint("name files or folders; -f - reads stdin")
+	return fleet.Errorf(fleet.Invalid, "%s is a pipe, socket or device, not a file", path).WithHint("specify files or directories; -f - reads stdin")
 }
 
 func wrapReadError(err error) error {
-	return fleet.Errorf(fleet.Invalid, "%w", err).WithHint("name a file or folder that you may read")
+	return fleet.Errorf(fleet.Invalid, "%w", err).WithHint("specify a readable file or directory")
 }

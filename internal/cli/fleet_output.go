@@ -36,8 +36,8 @@ type fleetOutput struct {
 }
 
 func (o *fleetOutput) addFlags(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&o.folder, "dir", "", "write "+fleetFileName+" into this folder, and with --seal "+secretsFileName)
-	cmd.Flags().StringArrayVar(&o.seal, "seal", nil, "add the secrets, encrypted for this age or SSH public key; @FILE has one key a line (repeatable)")
+	cmd.Flags().StringVar(&o.folder, "dir", "", "write "+fleetFileName+" to this directory, and with --seal "+secretsFileName)
+	cmd.Flags().StringArrayVar(&o.seal, "seal", nil, "include secrets, encrypted for this age or SSH public key; @FILE has one key per line (repeatable)")
 	must(cmd.MarkFlagDirname("dir"))
 }
 
@@ -49,7 +49,7 @@ func (p *program) readSealRecipients(o fleetOutput) (all []string, err error) {
 			return nil, err
 		}
 		if agekey.ContainsSecret(text) { // it must not reach the manager
-			return nil, &term.UsageError{Text: "--seal: this is a private key", Hint: "give its public key: age-keygen -y FILE prints it, and SSH has it in a .pub file"}
+			return nil, &term.UsageError{Text: "--seal: this is a private key", Hint: "pass the public key: the output of age-keygen -y FILE, or an SSH .pub file"}
 		}
 
 		before := len(all)
@@ -59,7 +59,7 @@ func (p *program) readSealRecipients(o fleetOutput) (all []string, err error) {
 			}
 		}
 		if len(all) == before {
-			return nil, &term.UsageError{Text: fmt.Sprintf("--seal: %q has no public key", value), Hint: "write age1…, ssh-ed25519 …, or @FILE"}
+			return nil, &term.UsageError{Text: fmt.Sprintf("--seal: %q has no public key", value), Hint: "use age1…, ssh-ed25519 …, or @FILE"}
 		}
 	}
 	return all, nil
@@ -136,19 +136,19 @@ func readReplaceable(path, export string, replace bool) (string, error) {
 		return "", creds.WrapWriteError(err)
 	}
 
-	const hint = "move it away, or name another folder with --dir"
+	const hint = "move it, or specify another directory with --dir"
 	if !replace {
 		return "", fleet.Errorf(fleet.Conflict, "%s exists", path).WithHint(hint)
 	}
 	if !info.Mode().IsRegular() {
-		return "", fleet.Errorf(fleet.Conflict, "%s is not a plain file, so it is not replaced", path).WithHint(hint)
+		return "", fleet.Errorf(fleet.Conflict, "cannot overwrite %s: not a regular file", path).WithHint(hint)
 	}
 	raw, err := os.ReadFile(path)
 	if err != nil {
 		return "", wrapReadError(err)
 	}
 	if reason := whyNotReplace(string(raw), export); reason != "" {
-		return "", fleet.Errorf(fleet.Conflict, "%s is not replaced: %s", path, reason).WithHint(hint)
+		return "", fleet.Errorf(fleet.Conflict, "cannot overwrite %s: %s", path, reason).WithHint(hint)
 	}
 	return string(raw), nil
 }
@@ -159,12 +159,12 @@ func whyNotReplace(old, export string) string {
 	oldNames, ours := documentNames(old)
 	newNames, _ := documentNames(export)
 	if !ours {
-		return "it does not consist of the fleet's documents"
+		return "it is not a Talos Manager configuration file"
 	}
 	shared := false
 	for name := range oldNames {
 		if strings.HasPrefix(name, "Secrets ") && !newNames[name] {
-			return "it has secrets that an export does not write there"
+			return "it contains secrets that this export would not write there"
 		}
 		shared = shared || newNames[name]
 	}
@@ -215,7 +215,7 @@ func sameSealedSecrets(a, b string) bool {
 func (p *program) warnOfRepeatedDocuments(folder, path, text string) {
 	files, err := collectFiles(nil, folder)
 	if err != nil {
-		p.NoteWrapped("warning: the folder cannot be applied as it is: " + err.Error())
+		p.NoteWrapped("warning: the directory cannot be applied as is: " + err.Error())
 		return
 	}
 	written, _ := documentNames(text)
@@ -228,6 +228,6 @@ func (p *program) warnOfRepeatedDocuments(folder, path, text string) {
 		}
 	}
 	if len(repeats) > 0 {
-		p.NoteWrapped(fmt.Sprintf("warning: documents of %s are also in %s. An apply refuses that: keep each in one file", path, term.SummarizeNames(repeats)))
+		p.NoteWrapped(fmt.Sprintf("warning: documents in %s are duplicated in %s. apply rejects duplicates: keep each in one file", path, term.SummarizeNames(repeats)))
 	}
 }

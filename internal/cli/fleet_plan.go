@@ -157,9 +157,9 @@ func needsReboot(g client.PlanGroup) bool {
 func writeKeptRecords(w io.Writer, all []client.KeptRecord) {
 	for _, section := range lists.GroupBy(all, func(k client.KeptRecord) string { return fmt.Sprint(k.Prunable) }) {
 		if section[0].Prunable {
-			fmt.Fprintln(w, "No longer in the files, and kept; --prune removes what is not in use:")
+			fmt.Fprintln(w, "No longer in the files, but kept; --prune removes those not in use:")
 		} else {
-			fmt.Fprintln(w, "Not in the files, and left alone:")
+			fmt.Fprintln(w, "Not managed by the files:")
 		}
 		for _, kind := range lists.GroupBy(section, func(k client.KeptRecord) string { return k.Kind }) {
 			names := lists.Map(kind, func(k client.KeptRecord) string {

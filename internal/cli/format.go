@@ -61,14 +61,14 @@ func (p *program) parseOutputFormat() error {
 		f.Columns, f.Wide = strings.Split(value, ","), true
 	default:
 		return &term.UsageError{
-			Text: fmt.Sprintf("--output: %q is not a format", given),
+			Text: fmt.Sprintf("--output: unknown format %q", given),
 			Hint: "use table, wide, json, yaml or jsonpath=TEMPLATE; for lists also name or columns=A,B",
 		}
 	}
 
 	p.Output = "table"
 	if given != "wide" && !isList(p.cmd) {
-		return &term.UsageError{Text: fmt.Sprintf("--output %s is for lists, and %s is none", kind, p.cmd.CommandPath()), Hint: "choose fields with -o jsonpath='{.name}'"}
+		return &term.UsageError{Text: fmt.Sprintf("--output %s is only for lists, not for %s", kind, p.cmd.CommandPath()), Hint: "choose fields with -o jsonpath='{.name}'"}
 	}
 	return nil
 }

@@ -12,15 +12,15 @@ import (
 )
 
 func (p *program) gateCommand() *cobra.Command {
-	return p.newGroupCommand("gate", "Conditions that a roll-out waits for before each node",
-		`A gate is a condition that must pass before a roll-out (upgrade, apply or reboot) starts the next node. It must pass for
-some time without a break (--for). If it does not pass in time (--timeout), the roll-out asks you.`,
+	return p.newGroupCommand("gate", "Manage health gates that rollouts wait for",
+		`A gate is a condition that must pass before a rollout (upgrade, apply or reboot) starts the next node. It
+must hold continuously for the --for period. If it does not pass within --timeout, the rollout waits for your input.`,
 		gateList.build(p), p.gateSet(), p.gateRemove(), p.gateTest())
 }
 
 var gateList = listCommand[client.Gate]{
 	Use:     "list CLUSTER",
-	Short:   "List the gates of a cluster",
+	Short:   "List a cluster's gates",
 	Example: "  talos-manager gate list prod",
 	Names:   clusterNames,
 	ListIn:  (*client.Client).Gates,
@@ -36,11 +36,10 @@ var gateList = listCommand[client.Gate]{
 
 func (p *program) gateSet() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "set CLUSTER GATE", Short: "Make roll-outs wait for a condition",
-		Long: `Make roll-outs wait for a condition. The gates named nodes, pods and etcd need no flags: all nodes are Ready; no more pods are
-unready than before; etcd has its quorum and no alarm. Other gates check a CEL expression on Kubernetes objects, or an
-address that has to answer.
-An address must be public or belong to a node of the cluster. Only the HTTP status is checked.`,
+		Use: "set CLUSTER GATE", Short: "Make rollouts wait for a condition",
+		Long: `Make rollouts wait for a condition. The built-in gates need no flags: nodes (all are Ready), pods (no more
+are unready than before) and etcd (quorum and no alarms). Custom gates evaluate a CEL expression on Kubernetes objects,
+or probe a URL. The URL must be public or belong to one of the cluster's nodes. Only the HTTP status is checked.`,
 		Example: `  talos-manager gate set prod nodes
   talos-manager gate set prod shop --address https://shop.example.com/health --for 2m
   talos-manager gate set prod db --kind apps/v1/StatefulSet --namespace db --object postgres \
@@ -69,7 +68,7 @@ func (p *program) gateRemove() *cobra.Command {
 			if err := c.RemoveGate(ctx, args[0], args[1]); err != nil {
 				return err
 			}
-			p.Notef("roll-outs of %s do not wait for %s any more", args[0], args[1])
+			p.Notef("rollouts of %s no longer wait for %s", args[0], args[1])
 			return nil
 		}),
 	}
@@ -77,7 +76,7 @@ func (p *program) gateRemove() *cobra.Command {
 
 func (p *program) gateTest() *cobra.Command {
 	return &cobra.Command{
-		Use: "test CLUSTER", Short: "Evaluate the gates of a cluster now", Long: "Evaluate the gates of a cluster now. The exit code is 6 if one does not pass.",
+		Use: "test CLUSTER", Short: "Evaluate a cluster's gates now", Long: "Evaluate a cluster's gates now. The exit code is 6 if any gate fails.",
 		Example: "  talos-manager gate test prod", Args: expectArgs("CLUSTER"),
 		ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -93,7 +92,7 @@ func (p *program) gateTest() *cobra.Command {
 				}
 			}
 			err = p.show(l, func(t *term.Table) {
-				t.Header("GATE", "SAYS", "SAW")
+				t.Header("GATE", "PASSED", "OBSERVED")
 				for _, g := range l.Items {
 					t.Row(g.Name, cmp.Or(yesOrEmpty(g.Yes), "no"), g.Saw)
 				}
@@ -101,7 +100,7 @@ func (p *program) gateTest() *cobra.Command {
 			if err != nil || len(closed) == 0 {
 				return err
 			}
-			return &client.Error{Kind: client.Refused, Message: "a roll-out would wait for these gates: " + strings.Join(closed, ", ")}
+			return &client.Error{Kind: client.Refused, Message: "a rollout would wait for these gates: " + strings.Join(closed, ", ")}
 		}),
 	}
 }

@@ -74,7 +74,7 @@ func (p *program) readPatches(flag string, values []string) ([]machineconfig.Pat
 	return out, nil
 }
 
-const generateSecretsHint = "make one: talos-manager secrets generate -o secrets.yaml"
+const generateSecretsHint = "create one: talos-manager secrets generate -o secrets.yaml"
 
 func (p *program) configGenerate() *cobra.Command {
 	var o machineconfig.GenerateOptions
@@ -83,9 +83,9 @@ func (p *program) configGenerate() *cobra.Command {
 	var types, commonPatches, controlPlanePatches, workerPatches []string
 	discovery := true
 	cmd := &cobra.Command{
-		Use: "generate NAME ENDPOINT", Short: "Generate machine configs and a talosconfig, without a manager",
-		Long: `Generate the machine configs of control planes and workers and a talosconfig, like talosctl gen config of that Talos version.
-You need no manager. The endpoint is the URL of the Kubernetes API: https://HOST:6443.`,
+		Use: "generate NAME ENDPOINT", Short: "Generate machine configs and a talosconfig, offline",
+		Long: `Generate control plane and worker machine configs and a talosconfig, like talosctl gen config for that Talos
+version. No manager is needed. ENDPOINT is the Kubernetes API URL: https://HOST:6443.`,
 		Example: "  talos-manager config generate prod https://203.0.113.10:6443 --with-secrets secrets.yaml --config-patch @all.yaml -o prod",
 		Args:    expectArgs("NAME", "ENDPOINT"),
 		RunE: func(_ *cobra.Command, args []string) (err error) {
@@ -134,16 +134,16 @@ You need no manager. The endpoint is the URL of the Kubernetes API: https://HOST
 	f.StringVar(&o.InstallDisk, "install-disk", "/dev/sda", "disk to install to")
 	f.StringVar(&o.InstallImage, "install-image", "", "installer image; by default the official one for the Talos version")
 	f.StringVar(&o.DNSDomain, "dns-domain", "cluster.local", "DNS domain of the cluster")
-	f.StringSliceVar(&o.SANs, "additional-sans", nil, "further names in the API server's certificate")
+	f.StringSliceVar(&o.SANs, "additional-sans", nil, "additional SANs for the API server certificate")
 	f.StringSliceVar(&o.RegistryMirrors, "registry-mirror", nil, "registry mirror, HOST=URL")
 	f.StringArrayVar(&commonPatches, "config-patch", nil, "patch for every node: the text, @FILE, or - for stdin")
 	f.StringArrayVar(&controlPlanePatches, "config-patch-control-plane", nil, "patch for control planes")
 	f.StringArrayVar(&workerPatches, "config-patch-worker", nil, "patch for workers")
-	f.BoolVar(&discovery, "with-cluster-discovery", true, "let nodes find each other by the discovery service")
+	f.BoolVar(&discovery, "with-cluster-discovery", true, "enable the discovery service")
 	f.BoolVar(&o.KubeSpan, "with-kubespan", false, "enable KubeSpan")
 	f.BoolVar(&o.Docs, "with-docs", true, "explain each field in a comment")
-	f.BoolVar(&o.Examples, "with-examples", true, "give examples in comments")
-	f.StringSliceVarP(&types, "output-types", "t", []string{"controlplane", "worker", "talosconfig"}, "what to write")
+	f.BoolVar(&o.Examples, "with-examples", true, "include examples in comments")
+	f.StringSliceVarP(&types, "output-types", "t", []string{"controlplane", "worker", "talosconfig"}, "types of files to generate")
 	output.addFlags(cmd, "", `directory to write to; a file, or "-" for stdout, if only one type is written`)
 	completeFlagValues(cmd, "output-types", "controlplane", "worker", "talosconfig")
 
@@ -155,7 +155,7 @@ func (f *outputFlags) pathsByType(types []string) (map[string]string, error) {
 	out := map[string]string{"controlplane": "controlplane.yaml", "worker": "worker.yaml", "talosconfig": "talosconfig"}
 	for _, t := range types {
 		if out[t] == "" {
-			return nil, &term.UsageError{Text: "--output-types: there is no type " + t, Hint: "controlplane, worker or talosconfig"}
+			return nil, &term.UsageError{Text: "--output-types: unknown type " + t, Hint: "controlplane, worker or talosconfig"}
 		}
 	}
 
@@ -165,7 +165,7 @@ func (f *outputFlags) pathsByType(types []string) (map[string]string, error) {
 	case len(types) == 1 && f.path != "":
 		return map[string]string{types[0]: f.path}, nil
 	case f.path == "-":
-		return nil, &term.UsageError{Text: "--output -: several types cannot go to stdout", Hint: "choose one: --output-types controlplane"}
+		return nil, &term.UsageError{Text: "--output -: only one type can be written to stdout", Hint: "choose one: --output-types controlplane"}
 	}
 
 	for t, name := range out {
@@ -182,13 +182,13 @@ func (f *outputFlags) pathsByType(types []string) (map[string]string, error) {
 func checkEndpoint(endpoint string) error {
 	u, err := url.Parse(endpoint)
 	if err != nil || u.Scheme != "https" || u.Hostname() == "" {
-		return fleet.Errorf(fleet.Invalid, "endpoint %q is not the https URL of a Kubernetes API", endpoint).WithHint("write it as https://203.0.113.10:6443")
+		return fleet.Errorf(fleet.Invalid, "endpoint %q is not the https URL of a Kubernetes API", endpoint).WithHint("use the form https://203.0.113.10:6443")
 	}
 	return nil
 }
 
 func (p *program) secretsCommand() *cobra.Command {
-	return p.newGroupCommand("secrets", "Secrets bundles, without a manager", "", p.secretsGenerate())
+	return p.newGroupCommand("secrets", "Generate secrets bundles, offline", "", p.secretsGenerate())
 }
 
 func (p *program) secretsGenerate() *cobra.Command {
@@ -196,9 +196,9 @@ func (p *program) secretsGenerate() *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use: "generate", Short: "Generate a secrets bundle",
-		Long: `Generate a secrets bundle, like talosctl gen secrets: the certificate authorities and tokens of a cluster. You can also take it
-from the machine config of a control plane, or from the PKI directory of a kubeadm cluster. It gives full control of the
-cluster, so only you can read the file.`,
+		Long: `Generate a secrets bundle with a cluster's CAs and tokens, like talosctl gen secrets. You can also extract
+it from a control plane machine config or a kubeadm PKI directory. The bundle grants full control of the cluster, so
+only you can read the file.`,
 		Example: "  talos-manager secrets generate -o secrets.yaml", Args: expectArgs(),
 		RunE: func(*cobra.Command, []string) error {
 			text, err := p.makeSecrets(version, fromConfig, fromPKI, token)
@@ -210,11 +210,11 @@ cluster, so only you can read the file.`,
 	}
 	f := cmd.Flags()
 	f.StringVarP(&file, "output", "o", "secrets.yaml", `file to write to, "-" for stdout`)
-	f.StringVar(&file, "output-file", "secrets.yaml", "the same, as talosctl calls it")
+	f.StringVar(&file, "output-file", "secrets.yaml", "same as --output, as in talosctl")
 	must(f.MarkHidden("output-file"))
 	f.StringVar(&version, "talos-version", machineconfig.NewestTalos(), "Talos version to generate for")
-	f.StringVar(&fromConfig, "from-controlplane-config", "", "take them from this machine config of a control plane")
-	f.StringVarP(&fromPKI, "from-kubernetes-pki", "p", "", "build them from this PKI directory (/etc/kubernetes/pki)")
+	f.StringVar(&fromConfig, "from-controlplane-config", "", "extract the secrets from this control plane machine config")
+	f.StringVarP(&fromPKI, "from-kubernetes-pki", "p", "", "build the secrets from this PKI directory (/etc/kubernetes/pki)")
 	f.StringVarP(&token, "kubernetes-bootstrap-token", "t", "", "bootstrap token to use with --from-kubernetes-pki")
 	f.BoolVarP(&force, "force", "f", false, "overwrite the file")
 	markInputFlags(f, "kubernetes-bootstrap-token")
@@ -227,10 +227,10 @@ cluster, so only you can read the file.`,
 func (p *program) makeSecrets(version, fromConfig, fromPKI, token string) ([]byte, error) {
 	switch {
 	case fromConfig != "":
-		return p.readSecretsBundle("from-controlplane-config", fromConfig, "name the file of a machine config")
+		return p.readSecretsBundle("from-controlplane-config", fromConfig, "specify a machine config file")
 	case fromPKI != "":
 		if _, err := os.Stat(fromPKI); errors.Is(err, fs.ErrNotExist) {
-			return nil, &term.UsageError{Text: "--from-kubernetes-pki: " + err.Error(), Hint: "name the directory with ca.crt, ca.key and etcd/"}
+			return nil, &term.UsageError{Text: "--from-kubernetes-pki: " + err.Error(), Hint: "specify the directory with ca.crt, ca.key and etcd/"}
 		}
 		bundle, err := secrets.NewBundleFromKubernetesPKI(fromPKI, token, nil)
 		if err != nil {

@@ -15,13 +15,13 @@ import (
 // only if the noun is missing or unknown.
 
 func getCommand() *cobra.Command {
-	return newVerbFirstCommand("get", "List records, as in kubectl: get servers",
+	return newVerbFirstCommand("get", "List resources, as in kubectl: get servers",
 		`"get NOUN" is the same as "NOUN list", with all its flags. The noun may be plural, and "nodes" means servers.`,
 		"  talos-manager get servers -o wide\n  talos-manager get server worker-1 --watch")
 }
 
 func describeCommand() *cobra.Command {
-	return newVerbFirstCommand("describe", "Show records, as in kubectl: describe server NAME",
+	return newVerbFirstCommand("describe", "Show resources, as in kubectl: describe server NAME",
 		`"describe NOUN" is the same as "NOUN show", with all its flags. The noun may be plural, and "nodes" means servers.`,
 		"  talos-manager describe server worker-1\n  talos-manager describe cluster prod")
 }
@@ -45,7 +45,7 @@ func newVerbFirstCommand(verb, short, long, example string) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			u := &term.UsageError{Text: cmd.CommandPath() + ": NOUN is missing", Hint: "choose from " + strings.Join(nouns(cmd), ", ")}
 			if len(args) > 0 {
-				u.Text = fmt.Sprintf("%s: there is no noun %q", cmd.CommandPath(), args[0])
+				u.Text = fmt.Sprintf("%s: unknown resource type %q", cmd.CommandPath(), args[0])
 			}
 			return u
 		},

@@ -16,12 +16,11 @@ import (
 func (p *program) clusterHealth() *cobra.Command {
 	var since time.Duration
 	cmd := &cobra.Command{
-		Use: "health CLUSTER", Short: "Check the health of a cluster: nodes, etcd and Kubernetes API",
-		Long: `Check the health of a cluster: its nodes through the Talos API, etcd, and the Kubernetes API. This takes a few seconds and
-changes nothing on them. Below the nodes it shows each cause with its remedies, the gentlest first. If there is a problem,
-the error names it, and the exit code is 1.
+		Use: "health CLUSTER", Short: "Check the health of nodes, etcd and the Kubernetes API",
+		Long: `Check a cluster's nodes (through the Talos API), etcd and Kubernetes API. The check is read-only and takes a
+few seconds. Each root cause is listed with its fixes, least disruptive first. The exit code is 1 if there is a problem.
 
-The manager runs the same check every minute and records the problems: --since lists them.`,
+The manager runs the same check every minute. --since lists the problems that it recorded.`,
 		Example: "  talos-manager cluster health prod\n  talos-manager cluster health prod --since 24h", Args: expectArgs("CLUSTER"),
 		ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -41,7 +40,7 @@ The manager runs the same check every minute and records the problems: --since l
 			return fmt.Errorf("cluster %s is not healthy:\n  %s", args[0], term.StripControlChars(strings.Join(h.Problems, "\n  ")))
 		}),
 	}
-	cmd.Flags().DurationVar(&since, "since", 0, "do not check now, but list the problems recorded in this period, like 24h")
+	cmd.Flags().DurationVar(&since, "since", 0, "list the problems recorded in this period instead, such as 24h")
 	return cmd
 }
 
@@ -53,9 +52,9 @@ func (p *program) showHealthHistory(ctx context.Context, c *client.Client, clust
 	}
 	p.NoteIfEmpty(len(l.Items), "problems in this period", "")
 	return p.show(l, func(t *term.Table) {
-		t.Header(t.TimeHeader("BEGAN"), "LASTED", "PROBLEM")
+		t.Header(t.TimeHeader("STARTED"), "DURATION", "PROBLEM")
 		for _, v := range l.Items {
-			lasted := "still there"
+			lasted := "ongoing"
 			if v.Until != nil {
 				lasted = term.FormatDuration(v.Until.Sub(v.Since))
 			}
@@ -71,7 +70,7 @@ func (p *program) showHealthHistory(ctx context.Context, c *client.Client, clust
 func writeHealthTable(t *term.Table, h client.ClusterHealth) {
 	etcd := "no control plane listed the members"
 	if e := h.Etcd; e.Voters > 0 {
-		etcd = fmt.Sprintf("%d of %d members run, %d are needed", e.Running, e.Voters, e.Quorum)
+		etcd = fmt.Sprintf("%d of %d members running, %d required", e.Running, e.Voters, e.Quorum)
 	}
 	t.Field("etcd", etcd)
 	t.Field("Kubernetes", cmp.Or(h.Kubernetes.Version, h.Kubernetes.Problem))
@@ -95,9 +94,9 @@ func writeHealthTable(t *term.Table, h client.ClusterHealth) {
 
 	for _, n := range h.Nodes {
 		k, registered := listed[n.Server.ID]
-		noVersion := "no answer"
+		noVersion := "unreachable"
 		if n.Unasked {
-			noVersion = "not asked"
+			noVersion = "not checked"
 		}
 		t.Row(n.Hostname, n.Server.Name, n.Role, cmp.Or(n.Talos, noVersion), n.Etcd, k.Kubelet, formatNodeStatus(k, registered))
 	}

@@ -20,12 +20,12 @@ import (
 type converter func(path string, o foreign.Options) (foreign.Result, error)
 
 func (p *program) importCommand() *cobra.Command {
-	return p.newGroupCommand("import", "Bring what another tool manages", "Convert the files of another tool, or import the database of the Rails application.",
+	return p.newGroupCommand("import", "Import from talhelper, Terraform, Omni and other tools", "Convert another tool's files, or import the Rails application's database. To import a running cluster, see \"cluster adopt\".",
 		p.importRailsCommand(),
 		p.importFrom("talhelper", "a talconfig.yaml with its patches", "talos/", foreign.Talhelper),
 		p.importFrom("topf", "a topf.yaml with its patches", "talos/", foreign.Topf),
-		p.importFrom("omni", "a cluster template of Omni", "template.yaml", foreign.Omni),
-		p.importFrom("terraform", "the state of Terraform or OpenTofu", "terraform.tfstate", foreign.Terraform),
+		p.importFrom("omni", "an Omni cluster template", "template.yaml", foreign.Omni),
+		p.importFrom("terraform", "Terraform or OpenTofu state", "terraform.tfstate", foreign.Terraform),
 	)
 }
 
@@ -34,8 +34,8 @@ func (p *program) importFrom(tool, what, example string, convert converter) *cob
 	options := foreign.Options{Getenv: os.Getenv, Decrypt: decryptForImport}
 	cmd := &cobra.Command{
 		Use: tool + " PATH", Short: "Convert " + what, Args: expectArgs("PATH"),
-		Long: "Convert " + what + ` to files for apply. PATH is the file or its folder. What is not carried over goes to stderr, with file
-and line. SOPS files are opened with your age key. Known secrets are left out: --seal adds them, encrypted.`,
+		Long: "Convert " + what + ` to files for apply. PATH is the file or its directory. Anything not converted is reported on stderr, with
+file and line. SOPS files are decrypted with your age key. Known secrets are omitted: --seal includes them, encrypted.`,
 		Example: fmt.Sprintf("  talos-manager import %[1]s %[2]s\n  talos-manager import %[1]s %[2]s --dir fleet --seal @recipients.txt", tool, example),
 		RunE: func(_ *cobra.Command, args []string) error {
 			recipients, err := p.readSealRecipients(output)
@@ -59,14 +59,14 @@ and line. SOPS files are opened with your age key. Known secrets are left out: -
 	}
 	output.addFlags(cmd)
 	if tool == "omni" {
-		cmd.Flags().StringVar(&options.Endpoint, "endpoint", "", "URL of the Kubernetes API, which a template lacks: https://HOST:6443")
+		cmd.Flags().StringVar(&options.Endpoint, "endpoint", "", "Kubernetes API URL, which templates do not contain: https://HOST:6443")
 	}
 	return cmd
 }
 
 // decryptForImport is sops.Decrypt with hints that suit an import. An import needs the file encrypted, to know what is secret.
 func decryptForImport(name string, text []byte) ([]byte, error) {
-	const reencrypt = "in a copy of the folder, run sops decrypt -i FILE && sops encrypt -i --age YOUR_PUBLIC_KEY FILE"
+	const reencrypt = "in a copy of the directory, run sops decrypt -i FILE && sops encrypt -i --age YOUR_PUBLIC_KEY FILE"
 	plain, err := sops.Decrypt(name, text, sopsKeys)
 	if e, ok := errors.AsType[*fleet.Error](err); ok {
 		return nil, e.WithHint("%s", strings.Replace(e.Hint, sops.PipeHint(), reencrypt, 1))
@@ -81,7 +81,7 @@ func (p *program) writeImport(output fleetOutput, result foreign.Result, recipie
 	switch {
 	case len(secrets.Secrets) == 0:
 	case len(recipients) == 0:
-		files.Notes = []string{"the secrets are left out, and a new cluster cannot be applied without them. Add --seal with your public age key to get them encrypted"}
+		files.Notes = []string{"secrets are omitted, and a new cluster cannot be applied without them. Add --seal with your age public key to include them, encrypted"}
 	default:
 		sealed, err := sops.Encrypt(fleetfile.Write(secrets), fleetfile.SealedKeys, recipients, time.Now())
 		if err != nil {

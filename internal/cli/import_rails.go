@@ -19,21 +19,22 @@ func (p *program) importRailsCommand() *cobra.Command {
 	var file string
 	imp := app.RailsImport{Getenv: os.Getenv}
 	cmd := &cobra.Command{
-		Use: "rails", Short: "Import the database of the Talos Manager in Ruby on Rails", Args: expectArgs(),
-		Long: `Import the database of the Talos Manager in Ruby on Rails, and take its nodes over. No node changes, and rules come switched off.
+		Use: "rails", Short: "Import the database of the Ruby on Rails Talos Manager", Args: expectArgs(),
+		Long: `Import the database of the Ruby on Rails Talos Manager, and adopt its nodes. Nodes are not changed, and
+rules are imported disabled.
 
-Run it where serve runs, with the same settings, and with AR_ENCRYPTION_PRIMARY_KEY and AR_ENCRYPTION_KEY_DERIVATION_SALT of the
-application. It writes to the database that serve would use. If that is the application's Postgres, it adds a schema, and leaves the
-old tables as they are. It adds only what is missing, so you can run it again. If a record cannot be imported,
-the others are, and the exit code is 3.`,
+Run it on the manager's host, with the settings of serve and the application's AR_ENCRYPTION_PRIMARY_KEY and
+AR_ENCRYPTION_KEY_DERIVATION_SALT. It writes to the database that serve would use. In the application's own Postgres, it
+adds a schema and leaves the old tables untouched. Only missing records are added, so it is safe to rerun. If a record
+cannot be imported, the import continues and exits with 3.`,
 		Example: `  talos-manager import rails --dry-run
   talos-manager import rails
   talos-manager import rails --from storage/production.sqlite3`,
 	}
 	addSettingFlags(cmd, &file, "data-dir", "database-url", "seal-key", "seal-key-file", "seal-key-command")
 	f := cmd.Flags()
-	f.StringVar(&imp.From, "from", "", "Postgres URL or SQLite file of the application; the default is DATABASE_URL, or else storage/production.sqlite3")
-	f.BoolVar(&imp.DryRun, "dry-run", false, "only show what would be imported, and which nodes answer")
+	f.StringVar(&imp.From, "from", "", "the application's Postgres URL or SQLite file; default: DATABASE_URL, or storage/production.sqlite3")
+	f.BoolVar(&imp.DryRun, "dry-run", false, "only show what would be imported, and which nodes are reachable")
 
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		settings, err := app.Read(givenSettingFlags(f), os.Getenv, file)
@@ -64,14 +65,14 @@ func missingRecordsError(r rails.Result) error {
 		return nil
 	}
 	return fleet.Errorf(fleet.Invalid, "%s cannot be imported", fleet.FormatCount(len(missing), "other record")).
-		WithHint("keep the old database. Correct in the application what the notes name, and run the import again")
+		WithHint("keep the old database. Fix the listed problems in the application, and run the import again")
 }
 
 func (p *program) printRailsImport(r rails.Result) {
 	p.printRecordChanges(r.Plan.Changes)
 	writeRuleMatches(p.Out, r.Plan.Rules)
 	for _, a := range r.Accounts {
-		text := fmt.Sprintf("* account %s comes with %s", a.Name, fleet.FormatCount(a.Servers, "server"))
+		text := fmt.Sprintf("* account %s includes %s", a.Name, fleet.FormatCount(a.Servers, "server"))
 		if len(a.VSwitches) > 0 {
 			text += " and the vSwitch " + strings.Join(a.VSwitches, ", ")
 		}
@@ -81,7 +82,7 @@ func (p *program) printRailsImport(r rails.Result) {
 		writeIndented(p.Out, "", text)
 	}
 	if len(r.Plan.Changes) > 0 {
-		writeIndented(p.Out, "", "* the installer images and Kubernetes versions of configs, and the disks and UUIDs of servers are not imported: the nodes tell what they have now")
+		writeIndented(p.Out, "", "* installer images and Kubernetes versions of configs, and disks and UUIDs of servers, are not imported: they are read from the nodes")
 	}
 	for _, n := range r.Notes {
 		p.printRailsNote("", "* "+n.Text, n.Hint)
@@ -104,15 +105,15 @@ func (p *program) printRailsCluster(c rails.Cluster) {
 	running := slices.DeleteFunc(slices.Clone(c.Nodes), func(n rails.Node) bool { return n.Problem != "" })
 	fmt.Fprintln(p.Out)
 	if len(running) == 0 {
-		writeIndented(p.Out, "", fmt.Sprintf("Cluster %s: no node was taken over, so Talos %s and Kubernetes %s are guesses.", c.Name, c.Talos, c.Kubernetes))
+		writeIndented(p.Out, "", fmt.Sprintf("Cluster %s: no nodes were adopted, so Talos %s and Kubernetes %s are assumed.", c.Name, c.Talos, c.Kubernetes))
 	} else {
 		names := term.SummarizeNames(lists.Map(running, func(n rails.Node) string { return n.Name }))
 		writeIndented(p.Out, "", fmt.Sprintf("Cluster %s runs Talos %s and Kubernetes %s on %s: %s", c.Name, c.Talos, c.Kubernetes, fleet.FormatCount(len(running), "node"), names))
 	}
 
 	if len(c.Silent) > 0 {
-		p.printRailsNote("  ", "No node answers on "+term.SummarizeNames(c.Silent),
-			"if they run, open their port 50000 to the manager, and then: "+fleet.Command("cluster adopt", c.Name, "--leave-settings").String())
+		p.printRailsNote("  ", "No node is reachable on "+term.SummarizeNames(c.Silent),
+			"if they are running, open port 50000 to the manager, then run: "+fleet.Command("cluster adopt", c.Name, "--leave-settings").String())
 	}
 	failed := slices.DeleteFunc(slices.Clone(c.Nodes), func(n rails.Node) bool { return n.Problem == "" })
 	for _, n := range failed[:min(len(failed), maxPlanItems)] {
@@ -123,7 +124,7 @@ func (p *program) printRailsCluster(c rails.Cluster) {
 	}
 
 	if len(c.Differences) > 0 {
-		fmt.Fprintln(p.Out, "  Nodes differ from the imported settings (+ only on the node, - not on it):")
+		fmt.Fprintln(p.Out, "  Nodes differ from the imported config (+ only on the node, - missing from it):")
 	}
 	for _, text := range c.Differences[:min(len(c.Differences), maxPlanItems)] {
 		fmt.Fprintln(p.Out, "    "+strings.ReplaceAll(term.StripControlChars(text), "\n", "\n    "))
@@ -140,9 +141,9 @@ func (p *program) printRailsSummary(r rails.Result, dryRun bool, location string
 	case dryRun:
 		p.NoteWrapped(records + " would be imported into " + location + ". Nothing was written.")
 	case len(r.Plan.Changes) == 0:
-		p.NoteWrapped("no record was missing in " + location)
+		p.NoteWrapped("all records already exist in " + location)
 	default:
-		p.NoteWrapped(fmt.Sprintf("imported %s into %s. No node has changed. Start the manager with the same settings, and see what differs: %s",
+		p.NoteWrapped(fmt.Sprintf("imported %s into %s. Nodes were not changed. Start the manager with the same settings, and check for config drift: %s",
 			records, location, fleet.Command("plan", "", "--running")))
 	}
 }

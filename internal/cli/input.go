@@ -42,12 +42,12 @@ func (p *program) openInput(path string) (io.ReadCloser, error) {
 	}
 	p.stdinTaken = true
 	if p.IsInteractive() {
-		p.Notef("type the text, then Ctrl-D in a line of its own")
+		p.Notef("enter the text, then press Ctrl-D on an empty line")
 	}
 	return io.NopCloser(p.In), nil
 }
 
-var errStdinTaken = &term.UsageError{Text: "stdin is named twice, and can be read only once", Hint: "give - for one text, and @FILE for the others"}
+var errStdinTaken = &term.UsageError{Text: "stdin is specified twice, but can be read only once", Hint: "use - for one input, and @FILE for the others"}
 
 // readInput reads a file, or stdin for "-". Ctrl-C interrupts it.
 func (p *program) readInput(path string) ([]byte, error) {
@@ -78,7 +78,7 @@ func inputError(err error, flag, path, hint string) error {
 // directoryHint suggests a YAML file inside name, for a user who gave a directory. Otherwise it returns "".
 func directoryHint(name string) string {
 	if all, err := filepath.Glob(filepath.Join(name, "*.yaml")); err == nil && len(all) > 0 {
-		return "name a file in it, such as " + all[0]
+		return "specify a file in it, such as " + all[0]
 	}
 	return ""
 }
@@ -91,7 +91,7 @@ func (p *program) readFlagFile(flag, value string) (string, error) {
 // readFlagText returns a flag's value, or the contents of a file or stdin if the value names one.
 func (p *program) readFlagText(flag, value string) (string, error) {
 	if value == redactedText {
-		return "", &term.UsageError{Text: fmt.Sprintf("--%s: %s stands for a text that is not shown", flag, redactedText), Hint: "write the text itself"}
+		return "", &term.UsageError{Text: fmt.Sprintf("--%s: %s is a placeholder for redacted text", flag, redactedText), Hint: "pass the actual text"}
 	}
 	isFreeText := slices.Contains(freeTextFlags, flag)
 	if value == stdinName && isFreeText {
@@ -109,7 +109,7 @@ func (p *program) readFlagText(flag, value string) (string, error) {
 		err = errors.New("stdin is empty")
 	}
 	if err != nil {
-		return "", inputError(err, flag, path, "write @FILE for a file, - or @- for stdin, or the text itself")
+		return "", inputError(err, flag, path, "pass @FILE for a file, - or @- for stdin, or the text itself")
 	}
 	if !isFreeText {
 		text = incoming.Normalize(text)
@@ -127,7 +127,7 @@ func checkMissingAtSign(flag, value string) error {
 	if slices.Contains(freeTextFlags, flag) || !regexp.MustCompile(`^[^\s:{}]+\.(ya?ml|json)$`).MatchString(value) {
 		return nil
 	}
-	return &term.UsageError{Text: fmt.Sprintf("--%s: %q is the name of a file, not its text", flag, value), Hint: "did you mean @" + value + "?"}
+	return &term.UsageError{Text: fmt.Sprintf("--%s: %q is a file name, not its contents", flag, value), Hint: "did you mean @" + value + "?"}
 }
 
 const inputKey = "reads input"
@@ -137,7 +137,7 @@ const inputKey = "reads input"
 func markInputFlags(flags *pflag.FlagSet, names ...string) {
 	for _, name := range names {
 		must(flags.SetAnnotation(name, inputKey, nil))
-		flags.Lookup(name).Usage += "; @FILE or - reads it"
+		flags.Lookup(name).Usage += "; also @FILE, or - for stdin"
 	}
 }
 
@@ -155,7 +155,7 @@ func (p *program) readInputFlags(cmd *cobra.Command) (err error) {
 			return
 		}
 		if value = strings.TrimSpace(value); value == "" { // it must not count as a flag that was left out
-			err = &term.UsageError{Text: fmt.Sprintf("--%s: %s is empty", f.Name, f.Value), Hint: "write @FILE for a file, - for stdin, or the text itself"}
+			err = &term.UsageError{Text: fmt.Sprintf("--%s: %s is empty", f.Name, f.Value), Hint: "pass @FILE for a file, - for stdin, or the text itself"}
 			return
 		}
 		err = f.Value.Set(value)
@@ -174,7 +174,7 @@ func (p *program) readSecret(ctx context.Context, flag, what string) (string, er
 		err = errors.New("stdin is empty")
 	}
 	if err != nil {
-		return "", inputError(err, flag, stdinName, "as in: pass show hetzner | talos-manager …")
+		return "", inputError(err, flag, stdinName, "for example: pass show hetzner | talos-manager …")
 	}
 	return secret, nil
 }

@@ -27,18 +27,18 @@ type waitFlags struct {
 }
 
 func (w *waitFlags) addFlags(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&w.wait, "wait", false, "show the progress until the operation ends. If it needs a person, ask; without a terminal, exit with 11")
-	cmd.Flags().DurationVar(&w.timeout, "timeout", 0, "with --wait: stop waiting after this time, with exit code 8; the operation continues. The default is no limit")
+	cmd.Flags().BoolVar(&w.wait, "wait", false, "show progress until the operation finishes. If it needs input, prompt, or exit with 11 without a terminal")
+	cmd.Flags().DurationVar(&w.timeout, "timeout", 0, "with --wait: exit with 8 after this time, while the operation continues; default: no limit")
 }
 
 func (p *program) serverRescue() *cobra.Command {
 	var w waitFlags
 	var confirmed bool
 	cmd := &cobra.Command{
-		Use: "rescue SERVER...", Short: "Restart servers into the rescue system, and read their hardware",
-		Long: `Boot servers into the rescue system and read their firmware, disks, network cards and UUID. This stops what runs on them
-without warning. Their disks do not change. They stay in the rescue system: server ssh logs in to it, server boot ends it.
-At a terminal, the command asks first if a server is in no cluster; --yes skips the question.`,
+		Use: "rescue SERVER...", Short: "Boot into the rescue system and inspect the hardware",
+		Long: `Boot servers into the rescue system and read their firmware, disks, network interfaces and UUID. Workloads
+stop without warning; disks are not changed. The servers stay in the rescue system: log in with "server ssh", and leave
+it with "server boot". In a terminal, unassigned servers need confirmation or --yes.`,
 		Example: "  talos-manager server rescue worker-1 --wait", Args: expectArgs("SERVER..."),
 		ValidArgsFunction: p.completeArgs(serverNames, true),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, servers []string) error {
@@ -51,7 +51,7 @@ At a terminal, the command asks first if a server is in no cluster; --yes skips 
 			return p.startOperations(ctx, c, servers, w, c.RescueServer)
 		}),
 	}
-	cmd.Flags().BoolVarP(&confirmed, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(&confirmed, "yes", "y", false, "skip the confirmation prompt")
 	w.addFlags(cmd)
 	return cmd
 }
@@ -75,22 +75,22 @@ func (p *program) confirmStopUnassigned(ctx context.Context, c *client.Client, s
 	if len(unassigned) == 0 {
 		return nil
 	}
-	return p.ConfirmYes(ctx, "Whatever runs on "+strings.Join(unassigned, ", ")+" stops without warning. Continue?")
+	return p.ConfirmYes(ctx, "Everything running on "+strings.Join(unassigned, ", ")+" stops without warning. Continue?")
 }
 
 func (p *program) serverInstall() *cobra.Command {
 	var w waitFlags
 	var dryRun, plan bool
 	cmd := &cobra.Command{
-		Use: "install SERVER...", Short: "Install Talos on servers, as nodes of their clusters",
-		Long: `Install Talos on servers, so that they become nodes of their clusters. This deletes everything on the install disk. By
-default it overwrites only blank disks and the unused system of a new Cloud server; --disk-policy changes that. For any
-other disk it asks first: answer with the disk's serial number, right there with --wait, or by "operation approve".
+		Use: "install SERVER...", Short: "Install Talos on servers and join them to their clusters",
+		Long: `Install Talos on servers and join them to their clusters. This erases the install disk. By default, only
+blank disks and the unused OS of a new Cloud server are overwritten; --disk-policy changes that. For any other disk, you
+must confirm with its serial number, at the --wait prompt or with "operation approve".
 
-The manager needs no public address. If servers cannot reach it, it sends them their machine configs.
+The manager needs no public address. If servers cannot reach it, it pushes their machine configs.
 
---estimate shows how long it takes and what it waits for: Hetzner allows 50 restarts an hour. --dry-run shows each step on
-each server, with the scripts. Neither changes anything.`,
+--estimate shows the expected duration and delays: Hetzner allows 50 restarts per hour. --dry-run shows each server's
+steps and scripts. Neither changes anything.`,
 		Example: `  talos-manager server install control-plane-1 control-plane-2 control-plane-3 --wait
   talos-manager server install worker-7 --disk-policy wipe-ours --via-manager --wait --timeout 30m
   talos-manager server install worker-8 --dry-run
@@ -101,7 +101,7 @@ each server, with the scripts. Neither changes anything.`,
 			o := requestFromFlags[client.InstallOptions](p.cmd)
 			switch {
 			case dryRun && plan:
-				return &term.UsageError{Text: "server install: --estimate and --dry-run do not go together", Hint: "use one after the other"}
+				return &term.UsageError{Text: "server install: --estimate and --dry-run are mutually exclusive", Hint: "run them separately"}
 			case plan:
 				return p.planInstalls(ctx, c, client.InstallPlanRequest{Servers: servers, InstallOptions: o})
 			case dryRun:
@@ -113,13 +113,13 @@ each server, with the scripts. Neither changes anything.`,
 			return p.startInstalls(ctx, c, servers, o, w)
 		}),
 	}
-	cmd.Flags().String("boot", "", "how Talos starts the first time: image (from the disk), "+
+	cmd.Flags().String("boot", "", "method for the first boot: image (from the disk), "+
 		"kexec (directly from the rescue system) or auto (kexec when few restarts are left); the default is image")
 	completeFlagValues(cmd, "boot", client.BootImage, client.BootKexec, client.BootAuto)
 	cmd.Flags().Bool("via-manager", false, "servers fetch the image from the manager, which downloads it once; needs HOST")
 	addStructFlags(cmd, client.InstallOptions{})
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show the steps on each server, and print the scripts")
-	cmd.Flags().BoolVar(&plan, "estimate", false, "only show how long it takes, and what it waits for")
+	cmd.Flags().BoolVar(&plan, "estimate", false, "only show the expected duration and delays")
 	w.addFlags(cmd)
 	return cmd
 }
@@ -222,9 +222,9 @@ type waitTimeoutError struct {
 
 func (e *waitTimeoutError) Error() string {
 	if len(e.ops) == 1 {
-		return fmt.Sprintf("%s %s is not over after %s. It continues", e.ops[0].Kind, e.ops[0].Subject(), e.after)
+		return fmt.Sprintf("%s %s has not finished after %s. It continues", e.ops[0].Kind, e.ops[0].Subject(), e.after)
 	}
-	return fmt.Sprintf("not all %d operations are over after %s. They continue", len(e.ops), e.after)
+	return fmt.Sprintf("not all %d operations have finished after %s. They continue", len(e.ops), e.after)
 }
 
 func (p *program) showWatched(ops []progress.Operation, single bool) error {

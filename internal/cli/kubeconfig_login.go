@@ -38,7 +38,7 @@ func (p *program) loginKubeconfig(ctx context.Context, c *client.Client, cluster
 
 	p.Notef("kubectl will act as %s, for as long as you have that role", cert.As)
 	if p.token != "" {
-		p.Notef("warning: the kubeconfig does not keep --token: it uses your login, or TALOS_MANAGER_TOKEN")
+		p.Notef("warning: the kubeconfig does not store --token: it uses your login, or TALOS_MANAGER_TOKEN")
 	}
 	return machineconfig.LoginKubeconfig{
 		Cluster: cert.Cluster, Endpoint: cmp.Or(cert.Endpoints...), CAs: []byte(cert.Authorities),
@@ -63,16 +63,16 @@ func (p *program) kubeconfigCommand(merge bool) string {
 	case inPath:
 		return name
 	case !merge:
-		p.Notef("warning: this binary is not in your PATH, so the kubeconfig names its location and works only on this computer")
+		p.Notef("warning: this binary is not in your PATH, so the kubeconfig uses its absolute path and works only on this machine")
 	}
 	return own
 }
 
 func (p *program) clusterCredential() *cobra.Command {
 	return &cobra.Command{
-		Use: "credential CLUSTER --url URL", Short: "Print a certificate of 30 minutes for kubectl", Hidden: true,
-		Long: `Print a key and its certificate in the format of client-go's exec protocol. A kubeconfig from "cluster kubeconfig --login" runs
-this command. It never asks anything.`,
+		Use: "credential CLUSTER --url URL", Short: "Print a 30-minute certificate for kubectl", Hidden: true,
+		Long: `Print a key and certificate as a client-go exec credential. A kubeconfig from "cluster kubeconfig --login"
+runs this command. It never prompts.`,
 		Example: "  talos-manager cluster credential prod --url https://manager.example.com", Args: expectArgs("CLUSTER"),
 		ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -14,12 +14,12 @@ import (
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
-const layersHelp = `Patches are kept in layers, and apply in this order: cluster, role, config, server; within a layer, from top to bottom.
-Layers are named cluster/NAME, role/CLUSTER/controlplane, role/CLUSTER/worker, config/NAME and server/NAME. Every save is a new
-revision.`
+const layersHelp = `Patches belong to layers, which apply in this order: cluster, role, config, server. Within a layer, patches
+apply from top to bottom. Layers are named cluster/NAME, role/CLUSTER/controlplane, role/CLUSTER/worker, config/NAME and
+server/NAME. Each save creates a revision.`
 
 func (p *program) layerCommand() *cobra.Command {
-	return p.newGroupCommand("layer", "Layers of patches: history, drafts, blame", layersHelp,
+	return p.newGroupCommand("layer", "Manage patch layers: history, drafts, blame", layersHelp,
 		p.layerShow(), p.layerRevisions(), p.layerDiff(), p.layerBlame(), p.layerRevert(), p.layerPublish(),
 		p.layerDiscard(), layerDrafts.build(p))
 }
@@ -64,16 +64,16 @@ func (p *program) completeLayer(cmd *cobra.Command, args []string, word string) 
 // addSaveFlags adds the flags that control how a layer is saved.
 func addSaveFlags(cmd *cobra.Command) *client.LayerSave {
 	saveOpts := &client.LayerSave{}
-	cmd.Flags().StringVar(&saveOpts.Why, "reason", "", "reason; the history shows it")
+	cmd.Flags().StringVar(&saveOpts.Why, "reason", "", "reason to record in the history")
 	addNextInstallFlag(cmd, &saveOpts.NextInstall)
-	cmd.Flags().StringVar(&saveOpts.Base, "base", "", "revision that your change is based on; it is refused if the layer has changed since")
+	cmd.Flags().StringVar(&saveOpts.Base, "base", "", "base revision; the change is refused if the layer has changed since")
 	return saveOpts
 }
 
 // addDraftFlags adds the save flags plus --draft and --dry-run.
 func addDraftFlags(cmd *cobra.Command) (saveOpts *client.LayerSave, dryRun *bool) {
 	saveOpts = addSaveFlags(cmd)
-	cmd.Flags().BoolVar(&saveOpts.Draft, "draft", false, "save it as a draft: it has no effect until you publish it, and may be broken")
+	cmd.Flags().BoolVar(&saveOpts.Draft, "draft", false, "save as a draft, which may be invalid and has no effect until published")
 	return saveOpts, cmd.Flags().Bool("dry-run", false, "only show what would change")
 }
 
@@ -83,7 +83,7 @@ func addNextInstallFlag(cmd *cobra.Command, on *bool) {
 }
 
 func addModerniseFlag(cmd *cobra.Command, on *bool) {
-	cmd.Flags().BoolVar(on, "migrate", false, "rewrite patches of older guides for the Talos version that they are used with")
+	cmd.Flags().BoolVar(on, "migrate", false, "migrate outdated patches to the Talos version in use")
 }
 
 // showLayer prints a layer, or its draft if it has one. If err is not nil, it returns err instead.
@@ -97,7 +97,7 @@ func (p *program) showLayer(v client.Layer, err error) error {
 		contents := v.ConfigContents
 		if v.Draft != nil {
 			contents = v.Draft.ConfigContents
-			p.Notef("the draft, revision %.12s, has no effect yet; published is %.12s", v.Draft.Revision, firstShortRevision(v.Revision, "nothing"))
+			p.Notef("the draft, revision %.12s, has no effect yet; published: %.12s", v.Draft.Revision, firstShortRevision(v.Revision, "nothing"))
 		}
 		writePatches(t, contents.Patches)
 		for _, name := range slices.Sorted(maps.Keys(contents.Variables)) {
@@ -113,11 +113,11 @@ func (p *program) printOutdatedNodes(l client.Layer) {
 	names := lists.Map(l.NotOn, client.Ref.Arg)
 	switch {
 	case len(names) == 1:
-		p.Notef("1 node does not run the saved settings yet: talos-manager server apply %s", names[0])
+		p.Notef("not yet applied to 1 node: talos-manager server apply %s", names[0])
 	case len(names) > maxNames:
-		p.Notef("%d nodes do not run the saved settings yet. For the first %d: talos-manager server apply %s", len(names), maxNames, strings.Join(names[:maxNames], " "))
+		p.Notef("not yet applied to %d nodes. For the first %d: talos-manager server apply %s", len(names), maxNames, strings.Join(names[:maxNames], " "))
 	case len(names) > 0:
-		p.Notef("%d nodes do not run the saved settings yet: talos-manager server apply %s", len(names), strings.Join(names, " "))
+		p.Notef("not yet applied to %d nodes: talos-manager server apply %s", len(names), strings.Join(names, " "))
 	}
 }
 
@@ -151,7 +151,7 @@ func firstShortRevision(revisions ...string) string {
 func (p *program) layerShow() *cobra.Command {
 	var revision string
 	var secrets bool
-	cmd := p.newLayerCommand("show LAYER", "Show the patches and variables of a layer", "layer show cluster/prod",
+	cmd := p.newLayerCommand("show LAYER", "Show a layer's patches and variables", "layer show cluster/prod",
 		func(ctx context.Context, c *client.Client, l client.LayerRef, _ []string) error {
 			if revision == "" {
 				v, err := fetchLayer(ctx, c, l, secrets)
@@ -173,14 +173,14 @@ func (p *program) layerShow() *cobra.Command {
 				}
 			})
 		})
-	cmd.Flags().StringVar(&revision, "revision", "", "show this revision: its hash or the beginning of it, current or draft")
+	cmd.Flags().StringVar(&revision, "revision", "", "revision to show: a hash or hash prefix, current or draft")
 	addSecretsFlag(cmd, &secrets)
 
 	return cmd
 }
 
 func addSecretsFlag(cmd *cobra.Command, on *bool) {
-	cmd.Flags().BoolVar(on, "show-secrets", false, "show the secrets, too; an event records it")
+	cmd.Flags().BoolVar(on, "show-secrets", false, "reveal secrets; this is recorded as an event")
 }
 
 func fetchLayer(ctx context.Context, c *client.Client, l client.LayerRef, secrets bool) (client.Layer, error) {
@@ -192,12 +192,12 @@ func fetchLayer(ctx context.Context, c *client.Client, l client.LayerRef, secret
 
 func (p *program) noteHiddenSecrets(hidden bool) {
 	if hidden {
-		p.Notef("[secret] hides a secret; --show-secrets shows it")
+		p.Notef("secrets are redacted as [secret]; --show-secrets reveals them")
 	}
 }
 
 func (p *program) layerRevisions() *cobra.Command {
-	return p.newLayerCommand("revisions LAYER", "List the revisions of a layer: who, when and why", "layer revisions cluster/prod",
+	return p.newLayerCommand("revisions LAYER", "List a layer's revision history", "layer revisions cluster/prod",
 		func(ctx context.Context, c *client.Client, l client.LayerRef, _ []string) error {
 			v, err := c.LayerRevisions(ctx, l)
 			if err != nil {
@@ -213,7 +213,7 @@ func (p *program) layerRevisions() *cobra.Command {
 }
 
 func (p *program) layerDiff() *cobra.Command {
-	return p.newLayerCommand("diff LAYER FROM [TO]", "Show the difference between two revisions", "layer diff cluster/prod 3f2a1b draft",
+	return p.newLayerCommand("diff LAYER FROM [TO]", "Compare two revisions", "layer diff cluster/prod 3f2a1b draft",
 		func(ctx context.Context, c *client.Client, l client.LayerRef, args []string) error {
 			to := "current"
 			if len(args) > 1 {
@@ -227,7 +227,7 @@ func (p *program) layerDiff() *cobra.Command {
 				return p.show(d, nil)
 			}
 			if len(d.Patches)+len(d.Fields) == 0 {
-				p.Notef("they are the same")
+				p.Notef("no differences")
 			}
 			for _, q := range d.Patches {
 				fmt.Fprintf(p.Out, "patch %s %s%s\n", q.Name, q.Op, formatTransition(q.From, q.To))
@@ -282,7 +282,7 @@ func (p *program) newLayerSaveCommand(use, short, example string, save layerSave
 }
 
 func (p *program) layerRevert() *cobra.Command {
-	return p.newLayerSaveCommand("revert LAYER REVISION", "Publish an old revision again", "layer revert cluster/prod 3f2a1b --reason 'nodes were slow'",
+	return p.newLayerSaveCommand("revert LAYER REVISION", "Republish an earlier revision", "layer revert cluster/prod 3f2a1b --reason 'nodes were slow'",
 		func(ctx context.Context, c *client.Client, l client.LayerRef, args []string, opts client.LayerSave) (client.Layer, error) {
 			return c.RevertLayer(ctx, l, client.LayerRevert{LayerSave: opts, Revision: args[0]})
 		})

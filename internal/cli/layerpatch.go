@@ -19,7 +19,7 @@ import (
 )
 
 func (p *program) patchCommand() *cobra.Command {
-	return p.newGroupCommand("patch", "Patches of a layer: add, change, reorder, switch on or off", layersHelp,
+	return p.newGroupCommand("patch", "Manage machine config patches", layersHelp,
 		p.patchList(), p.patchShow(), p.patchAdd(), p.patchUpdate(), p.patchMove(),
 		p.patchOnOff("enable", false), p.patchOnOff("disable", true),
 		p.patchModernise(), p.patchRemove())
@@ -41,13 +41,13 @@ func findPatchIndex(contents *client.ConfigContents, name string) (int, error) {
 	i := slices.IndexFunc(contents.Patches, func(q client.Patch) bool { return q.Name == name })
 	if i < 0 {
 		existing := lists.Map(contents.Patches, func(q client.Patch) string { return q.Name })
-		return i, &client.Error{Kind: client.NotFound, Message: "there is no patch " + name, Hint: "it has " + cmp.Or(strings.Join(existing, ", "), "none")}
+		return i, &client.Error{Kind: client.NotFound, Message: "there is no patch " + name, Hint: "available patches: " + cmp.Or(strings.Join(existing, ", "), "none")}
 	}
 	return i, nil
 }
 
 func (p *program) patchList() *cobra.Command {
-	cmd := p.newLayerCommand("list LAYER", "List the patches of a layer, in order", "patch list cluster/prod",
+	cmd := p.newLayerCommand("list LAYER", "List a layer's patches, in order", "patch list cluster/prod",
 		func(ctx context.Context, c *client.Client, l client.LayerRef, _ []string) error {
 			v, err := fetchLayer(ctx, c, l, false)
 			if err != nil {
@@ -74,7 +74,7 @@ func writePatches(t *term.Table, all []client.Patch) {
 
 func (p *program) patchShow() *cobra.Command {
 	var secrets bool
-	cmd := p.newLayerCommand("show LAYER PATCH", "Print the text of a patch", "patch show cluster/prod sysctls",
+	cmd := p.newLayerCommand("show LAYER PATCH", "Print a patch", "patch show cluster/prod sysctls",
 		func(ctx context.Context, c *client.Client, l client.LayerRef, args []string) error {
 			v, err := fetchLayer(ctx, c, l, secrets)
 			if err != nil {
@@ -101,7 +101,7 @@ func (p *program) patchAdd() *cobra.Command {
 	var position int
 	var noVariables bool
 	var cmd *cobra.Command
-	cmd = p.newLayerCommand("add LAYER PATCH TEXT", "Add a patch: its text, or @FILE", "patch add cluster/prod sysctls @sysctls.yaml --reason 'for Elasticsearch'",
+	cmd = p.newLayerCommand("add LAYER PATCH TEXT", "Add a patch, inline or from @FILE", "patch add cluster/prod sysctls @sysctls.yaml --reason 'for Elasticsearch'",
 		func(ctx context.Context, c *client.Client, l client.LayerRef, args []string) error {
 			text, err := p.readFlagText("text", args[1])
 			if err != nil {
@@ -132,7 +132,7 @@ func (p *program) patchAdd() *cobra.Command {
 			return p.showLayer(v, err)
 		})
 	addStructFlags(cmd, client.Patch{})
-	cmd.Flags().IntVar(&position, "position", -1, "position in the order, 0 is first; the default is the end")
+	cmd.Flags().IntVar(&position, "position", -1, "position in the layer, starting at 0; default: last")
 	saveOpts, dryRun = addDraftFlags(cmd)
 	addModerniseFlag(cmd, &saveOpts.Modernise)
 	addNoVariablesFlag(cmd, &noVariables)
@@ -145,7 +145,7 @@ func (p *program) patchUpdate() *cobra.Command {
 	var dryRun *bool
 	var noVariables bool
 	var cmd *cobra.Command
-	cmd = p.newLayerCommand("update LAYER PATCH [TEXT]", "Change a patch: its text, its name, or the servers it applies to", "patch update cluster/prod sysctls @sysctls.yaml",
+	cmd = p.newLayerCommand("update LAYER PATCH [TEXT]", "Update a patch's text, name or target servers", "patch update cluster/prod sysctls @sysctls.yaml",
 		func(ctx context.Context, c *client.Client, l client.LayerRef, args []string) error {
 			change := requestFromFlags[client.PatchChange](cmd)
 			if len(args) > 1 {
@@ -214,11 +214,11 @@ func (p *program) patchMove() *cobra.Command {
 	parsePosition := func(args []string) (int, error) {
 		position, err := strconv.Atoi(args[1])
 		if err != nil || position < 0 {
-			return 0, &term.UsageError{Text: fmt.Sprintf("%q is not a position", args[1]), Hint: "0 is the first"}
+			return 0, &term.UsageError{Text: fmt.Sprintf("%q is not a position", args[1]), Hint: "positions start at 0"}
 		}
 		return position, nil
 	}
-	return p.newLayerChangeCommand("move LAYER PATCH PLACE", "Move a patch in the order; 0 is applied first", "patch move cluster/prod sysctls 0",
+	return p.newLayerChangeCommand("move LAYER PATCH POSITION", "Reorder a patch; position 0 is applied first", "patch move cluster/prod sysctls 0",
 		func(contents *client.ConfigContents, args []string) error {
 			position, err := parsePosition(args)
 			if err != nil {
@@ -257,7 +257,7 @@ func (p *program) patchOnOff(name string, off bool) *cobra.Command {
 }
 
 func (p *program) patchRemove() *cobra.Command {
-	cmd := p.newLayerChangeCommand("remove LAYER PATCH", "Remove a patch; the history keeps it", "patch remove cluster/prod sysctls",
+	cmd := p.newLayerChangeCommand("remove LAYER PATCH", "Remove a patch; it stays in the history", "patch remove cluster/prod sysctls",
 		func(contents *client.ConfigContents, args []string) error {
 			i, err := findPatchIndex(contents, args[0])
 			if err == nil {
@@ -273,14 +273,14 @@ func (p *program) patchRemove() *cobra.Command {
 }
 
 func (p *program) variableCommand() *cobra.Command {
-	return p.newGroupCommand("variable", "Your own variables for patches",
+	return p.newGroupCommand("variable", "Manage custom variables for patches",
 		"Patches can use your variables as ${name}. They belong to layers. Each server also has built-in ones, such as ${hostname}.\n"+layersHelp,
 		p.variableList(), p.variableSet(), p.variableUnset())
 }
 
 func (p *program) variableList() *cobra.Command {
 	var secrets bool
-	cmd := p.newLayerCommand("list LAYER", "List the variables of a layer", "variable list cluster/prod",
+	cmd := p.newLayerCommand("list LAYER", "List a layer's variables", "variable list cluster/prod",
 		func(ctx context.Context, c *client.Client, l client.LayerRef, _ []string) error {
 			v, err := fetchLayer(ctx, c, l, secrets)
 			if err != nil {
@@ -299,7 +299,7 @@ func (p *program) variableList() *cobra.Command {
 }
 
 func (p *program) variableSet() *cobra.Command {
-	return p.newLayerChangeCommand("set LAYER NAME VALUE", "Set a variable: its value, or @FILE", "variable set cluster/prod registry registry.example.com",
+	return p.newLayerChangeCommand("set LAYER NAME VALUE", "Set a variable, inline or from @FILE", "variable set cluster/prod registry registry.example.com",
 		func(contents *client.ConfigContents, args []string) error {
 			value, err := p.readFlagText("value", args[1])
 			if err != nil {

@@ -30,7 +30,7 @@ The manager adopts and deletes only servers that have its label. Delete other re
 	}
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 		if takeOver != "" && remove != "" {
-			return &term.UsageError{Text: "orphan list: --take-over and --delete exclude each other", Hint: cmd.UseLine()}
+			return &term.UsageError{Text: "--take-over and --delete are mutually exclusive", Hint: cmd.UseLine()}
 		}
 		l, err := c.Leftovers(ctx, client.LeftoverFilter{Account: strings.Join(args, "")})
 		if err != nil {
@@ -48,9 +48,9 @@ The manager adopts and deletes only servers that have its label. Delete other re
 		}
 		return p.destroyLeftover(ctx, c, s, yes, w)
 	})
-	cmd.Flags().StringVar(&takeOver, "take-over", "", "make an order for the server with this name at Hetzner; it stays as it is")
+	cmd.Flags().StringVar(&takeOver, "take-over", "", "adopt the server with this name at Hetzner, without changing it")
 	cmd.Flags().StringVar(&remove, "delete", "", "delete the server with this name at Hetzner")
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
 	w.addFlags(cmd)
 	return cmd
 }
@@ -60,14 +60,15 @@ func (p *program) showLeftovers(l client.Leftovers) error {
 	err := p.show(l, func(t *term.Table) {
 		t.Header("ACCOUNT", "KIND", "NAME", "WHAT", "NET A MONTH")
 		for _, item := range l.Items {
-			t.Row(item.Account.Name, item.Kind, item.Name, item.Detail, strings.TrimSpace(item.Net+" "+item.Currency))
+			kind := t.Label(item.Kind, strings.Replace(item.Kind, "idle-", "unassigned-", 1))
+			t.Row(item.Account.Name, kind, item.Name, item.Detail, strings.TrimSpace(item.Net+" "+item.Currency))
 		}
 	})
 	if len(l.Items)+len(l.Problems) == 0 {
-		p.Notef("nothing is left over")
+		p.Notef("no orphaned resources")
 	}
 	if len(l.Sums) > 0 {
-		p.Notef("together %s a month, at today's prices", strings.Join(l.Sums, " and "))
+		p.Notef("total: %s per month at current prices", strings.Join(l.Sums, " and "))
 	}
 	for _, item := range l.Items {
 		p.Notef("%s: %s", item.Name, item.Next)
@@ -92,17 +93,17 @@ func findLeftoverServer(l client.Leftovers, name string) (client.Leftover, error
 	case len(l.Problems) > 0:
 		return client.Leftover{}, leftoverProblems(l)
 	case len(found) == 0:
-		return client.Leftover{}, fleet.Errorf(fleet.NotFound, "no server named %q is left over", name).WithHint("list them: %s", fleet.Command("account leftovers", ""))
+		return client.Leftover{}, fleet.Errorf(fleet.NotFound, "no orphaned server named %q", name).WithHint("list them: %s", fleet.Command("account leftovers", ""))
 	case len(found) > 1:
-		return client.Leftover{}, &term.UsageError{Text: fmt.Sprintf("%d accounts have a server named %q", len(found), name), Hint: "name the account"}
+		return client.Leftover{}, &term.UsageError{Text: fmt.Sprintf("%d accounts have a server named %q", len(found), name), Hint: "specify the account"}
 	}
 	return found[0], nil
 }
 
 func (p *program) takeOverLeftover(ctx context.Context, c *client.Client, s client.Leftover, yes bool) error {
-	question := fmt.Sprintf("Take over server %s of account %s? It keeps running, and the manager may then destroy it.", s.Name, s.Account.Name)
+	question := fmt.Sprintf("Adopt server %s in account %s? It keeps running, and the manager can then destroy it.", s.Name, s.Account.Name)
 	if !yes && !p.IsInteractive() {
-		return fleet.Errorf(fleet.Refused, "nobody is at a terminal to answer: %s", question).WithHint("add --yes if you want that")
+		return fleet.Errorf(fleet.Refused, "confirmation required, but there is no terminal: %s", question).WithHint("add --yes to confirm")
 	}
 	if !yes {
 		if err := p.ConfirmYes(ctx, question); err != nil {
@@ -112,14 +113,14 @@ func (p *program) takeOverLeftover(ctx context.Context, c *client.Client, s clie
 	if _, err := c.TakeOverLeftover(ctx, s.Account.ID, s.ID, client.LeftoverConsent{Name: s.Name}); err != nil {
 		return err
 	}
-	p.Notef("server %s is taken over", s.Name)
+	p.Notef("server %s adopted", s.Name)
 	return nil
 }
 
 func (p *program) destroyLeftover(ctx context.Context, c *client.Client, s client.Leftover, yes bool, w waitFlags) error {
 	loss := fmt.Sprintf("server %s of account %s, with its disk,", s.Name, s.Account.Name)
 	if s.Kind != client.IdleServer {
-		p.Notef("warning: %s may be a running node. No pod is moved, and it does not leave etcd", s.Name)
+		p.Notef("warning: %s may be a running node. It will not be drained or removed from etcd", s.Name)
 	}
 	if err := p.ConfirmLoss(ctx, yes, loss, func(typed string) error { return term.CheckTypedName(typed, s.Name) }); err != nil {
 		return err

@@ -24,11 +24,12 @@ type fileFinding struct {
 func (p *program) configLint() *cobra.Command {
 	var version, kubernetes, from string
 	cmd := &cobra.Command{
-		Use: "lint FILE...", Short: "Check patches and configs for a Talos version, without a manager",
-		Long: `Check patches and machine configs for a Talos version. The command finds documents and fields that are too new or removed,
-misspelt names, wrong values, and settings with which Talos or Kubernetes would not start. --from lists only what an upgrade
-from that version breaks. If there is an error, the manager would refuse the patch, and the exit code is 3. If a patch needs
-another one, name both. What depends on a server, such as its addresses and disks, shows in patch add --dry-run.`,
+		Use: "lint FILE...", Short: "Check patches and configs against a Talos version, offline",
+		Long: `Check patches and machine configs against a Talos version: unsupported or removed documents and fields,
+misspelled names, invalid values, and settings that prevent Talos or Kubernetes from starting. --from lists only what an
+upgrade from that version breaks. An error means that the manager would reject the patch, and the exit code is 3. If a
+patch depends on another, pass both. To check server-specific values, such as addresses and disks, use patch add
+--dry-run.`,
 		Example: "  talos-manager config lint all.yaml worker.yaml --talos-version v1.14.1\n" +
 			"  talos-manager config lint all.yaml --from v1.11.6 --talos-version v1.12.1",
 		Args: expectArgs("FILE..."),
@@ -76,7 +77,7 @@ another one, name both. What depends on a server, such as its addresses and disk
 				return err
 			}
 			if len(found) == 0 {
-				p.Notef("nothing found for Talos %s", version)
+				p.Notef("no problems found for Talos %s", version)
 			}
 			return lintError(found, version, texts)
 		},
@@ -95,16 +96,16 @@ func lintError(found []fileFinding, version string, texts []machineconfig.Patch)
 	if len(found) == 0 {
 		return nil
 	}
-	e := fleet.Errorf(fleet.Invalid, "Talos %s would refuse this for %d reasons", version, len(found))
+	e := fleet.Errorf(fleet.Invalid, "Talos %s would reject this for %d reasons", version, len(found))
 	if len(found) == 1 {
-		e = fleet.Errorf(fleet.Invalid, "Talos %s would refuse this", version)
+		e = fleet.Errorf(fleet.Invalid, "Talos %s would reject this", version)
 	}
 	for _, t := range texts {
 		if slices.ContainsFunc(found, func(f fileFinding) bool { return f.File == t.Name }) && canModernise(t.Text, version) {
-			return e.WithHint("config migrate rewrites what is old: talos-manager config migrate %s --talos-version %s", t.Name, version)
+			return e.WithHint("migrate the outdated fields: talos-manager config migrate %s --talos-version %s", t.Name, version)
 		}
 	}
-	return e.WithHint("correct what is listed above")
+	return e.WithHint("fix the errors listed above")
 }
 
 // canModernise reports whether a rejected patch can be rewritten into an equivalent valid one.

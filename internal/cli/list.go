@@ -31,8 +31,8 @@ func isList(cmd *cobra.Command) bool {
 
 func (p *program) addListFlags(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.BoolVar(&p.Format.NoHeaders, "no-headers", false, "do not print the titles of the columns")
-	watch := flags.BoolP("watch", "w", false, "keep running, and print the rows that change")
+	flags.BoolVar(&p.Format.NoHeaders, "no-headers", false, "do not print column headers")
+	watch := flags.BoolP("watch", "w", false, "watch for changes, and print changed rows")
 	for _, name := range unrepeatableFlags {
 		if flags.Lookup(name) != nil {
 			cmd.MarkFlagsMutuallyExclusive("watch", name)
@@ -56,7 +56,7 @@ func listOrGet[T any](ctx context.Context, p *program, names []string, list func
 		return l, l, err
 	}
 	if filters := p.givenFilters(); len(filters) > 0 {
-		return l, nil, &term.UsageError{Text: fmt.Sprintf("%s: %s cannot be given with a name", p.cmd.CommandPath(), filters[0]), Hint: "give names or filters"}
+		return l, nil, &term.UsageError{Text: fmt.Sprintf("%s: %s cannot be combined with a name", p.cmd.CommandPath(), filters[0]), Hint: "specify either names or filters"}
 	}
 
 	l.Items = make([]T, len(names))

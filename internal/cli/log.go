@@ -19,8 +19,8 @@ import (
 )
 
 func (p *program) logCommand() *cobra.Command {
-	return p.newGroupCommand("log", "Search the stored logs of nodes", `Logs of the nodes' services and kernels. The manager stores them if it was started with --node-logs-listen, and if the machine configs send them
-there: see the recipe manager-logs and docs/guides/logs.md.`, p.logSearch(), p.logStatus())
+	return p.newGroupCommand("log", "Search stored node logs", `Search the service and kernel logs of nodes. The manager stores them if it runs with --node-logs-listen and
+the machine configs send logs to it: see the manager-logs recipe and docs/guides/logs.md.`, p.logSearch(), p.logStatus())
 }
 
 // maxLogLines is the manager's limit per request.
@@ -31,9 +31,9 @@ func (p *program) logSearch() *cobra.Command {
 	var since, until string
 	var follow bool
 	cmd := &cobra.Command{
-		Use: "search [TEXT]", Short: "Find lines that nodes have logged, or follow them",
-		Long: `Print the last lines that nodes have logged, the newest at the end. TEXT is searched in the text and the fields of a line; it is case-sensitive if it
-has capitals. --follow keeps printing new lines. With -o json, that is one line of JSON for each.`,
+		Use: "search [TEXT]", Short: "Search or follow node logs",
+		Long: `Print the most recent log lines, newest last. TEXT matches a line's message and fields, and is
+case-sensitive if it contains uppercase letters. --follow streams new lines, as JSON lines with -o json.`,
 		Example: `  talos-manager log search 'back-off' --since 1h
   talos-manager log search --nodes worker-1 --service kubelet,kernel --follow
   talos-manager log search --regexp 'took \d{3,}ms' --level warn -o json`,
@@ -61,7 +61,7 @@ has capitals. --follow keeps printing new lines. With -o json, that is one line 
 				if f.Limit < maxLogLines {
 					more = fmt.Sprintf("--limit %d, or ", min(10*max(f.Limit, 100), maxLogLines))
 				}
-				p.Notef("there are older lines: %s--before '%s'", more, l.Items[0].ID)
+				p.Notef("for older lines: %s--before '%s'", more, l.Items[0].ID)
 			}
 			p.NoteTimeZone(len(l.Items))
 			return p.show(l, func(t *term.Table) {
@@ -72,15 +72,15 @@ has capitals. --follow keeps printing new lines. With -o json, that is one line 
 		}),
 	}
 	fs := cmd.Flags()
-	fs.StringSliceVarP(&f.Nodes, "nodes", "n", nil, "only lines of these servers, separated by commas")
-	fs.StringSliceVar(&f.Services, "service", nil, "only lines of these services: kubelet, etcd, kernel, …")
-	fs.StringVar(&since, "since", "", "only after this: 10m, 1h, 2d ago, or a time like '2027-01-31 13:00:00'")
-	fs.StringVar(&until, "until", "", "only before this, written the same way")
+	fs.StringSliceVarP(&f.Nodes, "nodes", "n", nil, "filter by servers, comma-separated")
+	fs.StringSliceVar(&f.Services, "service", nil, "filter by services: kubelet, etcd, kernel, …")
+	fs.StringVar(&since, "since", "", "start time: 10m, 1h or 2d ago, or '2027-01-31 13:00:00'")
+	fs.StringVar(&until, "until", "", "end time, in the same format as --since")
 	fs.StringVar(&f.Regexp, "regexp", "", "only lines that match this regular expression (RE2)")
-	fs.StringVar(&f.Level, "level", "", "only lines of this level or higher: debug, info, warn or error")
+	fs.StringVar(&f.Level, "level", "", "minimum level: debug, info, warn or error")
 	fs.IntVar(&f.Limit, "limit", 200, fmt.Sprintf("maximum number of lines, up to %d", maxLogLines))
-	fs.StringVar(&f.Before, "before", "", "only lines before the line with this id")
-	fs.BoolVarP(&follow, "follow", "f", false, "keep printing new lines")
+	fs.StringVar(&f.Before, "before", "", "only lines before this ID")
+	fs.BoolVarP(&follow, "follow", "f", false, "stream new lines")
 	completeFlagValues(cmd, "level", "debug", "info", "warn", "error")
 	p.markServerFlag(cmd, "nodes", anyServer)
 	must(cmd.RegisterFlagCompletionFunc("service", p.completeLoggedServices))
@@ -99,7 +99,7 @@ func parseTimeFlag(flag, text string, now time.Time) (time.Time, error) {
 	}
 	ago, err := fleet.ParseSpan(text)
 	if err != nil || ago < 0 {
-		return time.Time{}, &term.UsageError{Text: fmt.Sprintf("--%s: %q is not a time", flag, text), Hint: "write 10m, 1h, 2d, or a time like '2027-01-31 13:00:00'"}
+		return time.Time{}, &term.UsageError{Text: fmt.Sprintf("--%s: %q is not a time", flag, text), Hint: "use 10m, 1h, 2d, or a time such as '2027-01-31 13:00:00'"}
 	}
 	return now.Add(-ago), nil
 }
@@ -130,7 +130,7 @@ func (p *program) followNodeLogs(ctx context.Context, c *client.Client, f client
 		case n.Lost != nil:
 			p.Notef("connection lost, reconnecting: %v", n.Lost)
 		case n.Missed > 0:
-			p.Notef("%d lines came faster than they could be shown: narrow the search with --nodes, --service or --level", n.Missed)
+			p.Notef("%d lines arrived too fast to display: narrow the search with --nodes, --service or --level", n.Missed)
 		case p.Output != "table":
 			if err := p.PrintStreamed(n.Line); err != nil {
 				stop(err)
@@ -160,16 +160,16 @@ func (p *program) logStatus() *cobra.Command {
 
 func writeLogStatus(t *term.Table, s client.NodeLogStatus) {
 	t.Field("connections", fmt.Sprint(s.Connections))
-	t.Field("lines since the start", fmt.Sprintf("%d received, %d kept", s.Received, s.Kept))
+	t.Field("lines since startup", fmt.Sprintf("%d received, %d stored", s.Received, s.Kept))
 	if s.Lost > 0 {
 		t.Field("lost", fmt.Sprintf("%d: %s", s.Lost, s.LostWhy))
 	}
 	if s.Dropped != nil {
-		t.Field("packets that the kernel dropped", fmt.Sprint(*s.Dropped))
+		t.Field("kernel packet drops", fmt.Sprint(*s.Dropped))
 	}
 	if f := s.Forward; f != nil {
-		t.Field("passed on", fmt.Sprintf("%d lines to %s, %d lost", f.Sent, f.To, f.Lost))
-		t.Field("not at the moment", f.Problem)
+		t.Field("forwarded", fmt.Sprintf("%d lines to %s, %d lost", f.Sent, f.To, f.Lost))
+		t.Field("forwarding error", f.Problem)
 	}
 	t.Field("on disk", fmt.Sprintf("%s of %s", fleet.FormatBytes(s.Bytes), fleet.FormatBytes(s.MaxBytes)))
 	t.Field("oldest line", t.Ago(s.Oldest))
@@ -183,8 +183,8 @@ func writeLogStatus(t *term.Table, s client.NodeLogStatus) {
 	for i, x := range s.Strangers {
 		if i == 0 {
 			fmt.Fprintln(t)
-			fmt.Fprintf(t, "%d lines were refused: no known server has these addresses. If they are yours, add them to --node-logs-from.\n", s.Refused)
-			t.Row("ADDRESS", "CALLS ITSELF", "LINES", "LAST LINE")
+			fmt.Fprintf(t, "%d lines from unknown addresses were rejected. If these addresses are yours, add them to --node-logs-from.\n", s.Refused)
+			t.Row("ADDRESS", "REPORTED NAME", "LINES", "LAST LINE")
 		}
 		t.Row(x.Address, x.Name, fmt.Sprint(x.Lines), t.Age(x.Last))
 	}

@@ -20,19 +20,19 @@ import (
 func (p *program) loginCommand() *cobra.Command {
 	var noBrowser bool
 	cmd := &cobra.Command{
-		Use: "login", Short: "Log in to a manager as yourself, in the browser",
-		Long: `Log in to a manager as yourself, and use it from now on. You confirm in the browser, after the manager's usual login. Where no
-browser opens, as over SSH, you open a link on any computer and paste the code that the page shows.
+		Use: "login", Short: "Log in to a manager in your browser",
+		Long: `Log in to a manager in your browser, and make it the current context. If no browser is available, as over
+SSH, open the printed link on any machine and paste the code that it shows.
 
-The login is a token that has your rights as they change, and lasts 30 days. Without --url it renews the current context.
---context names a new one. BROWSER names the program that opens links.`,
+The login token follows your current permissions, and expires after 30 days. Without --url, the current context is
+renewed. --context names a new context. BROWSER sets the command that opens links.`,
 		Example: "  talos-manager login --url https://manager.example.com\n  talos-manager login --no-browser",
 		Args:    expectArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return clierr.AddHint(p.loginAsPerson(cmd.Context(), noBrowser))
 		},
 	}
-	cmd.Flags().BoolVar(&noBrowser, "no-browser", false, "print a link, and ask for the code that its page shows")
+	cmd.Flags().BoolVar(&noBrowser, "no-browser", false, "print a link and prompt for the code instead")
 
 	return cmd
 }
@@ -60,7 +60,7 @@ func (p *program) loginAsPerson(ctx context.Context, noBrowser bool) error {
 	m.LoginID = me.Token.ID
 	p.Notef("logged in as %s until %s", term.StripControlChars(me.Person), fleet.Earliest(me.Token.ExpiresAt, me.SSOExpiresAt).Local().Format(term.LayoutWithZone))
 	p.warnOfSSOExpiry(me.SSOExpiresAt)
-	p.Notef("rights: %s", term.StripControlChars(access.DescribeBindings(me.Roles)))
+	p.Notef("roles: %s", term.StripControlChars(access.DescribeBindings(me.Roles)))
 	if err := p.useContext(ctx, name, m); err != nil {
 		return err
 	}
@@ -83,7 +83,7 @@ func (p *program) contextToLogIn() (name string, _ contexts.Manager, err error) 
 	}
 	m := contexts.Manager{URL: strings.TrimRight(cmp.Or(address, all.Contexts[name].URL), "/")}
 	if m.URL == "" {
-		return "", m, &term.UsageError{Text: "login: which manager?", Hint: "name it with --url https://manager.example.com"}
+		return "", m, &term.UsageError{Text: "login: no manager specified", Hint: "add --url https://manager.example.com"}
 	}
 	if p.context != "" || contexts.SameAddress(all.Contexts[name].URL, m.URL) {
 		return name, m, nil
@@ -109,7 +109,7 @@ func (p *program) whoIs(ctx context.Context, m contexts.Manager) (client.Me, err
 	}
 	me, err := c.Me(ctx)
 	if err == nil && me.Token == nil {
-		err = fleet.Errorf(fleet.Unauthorized, "the manager at %s did not get the token", m.URL).WithHint("a proxy must pass the Authorization header on")
+		err = fleet.Errorf(fleet.Unauthorized, "the manager at %s did not receive the token", m.URL).WithHint("configure your proxy to forward the Authorization header")
 	}
 	return me, err
 }
@@ -131,9 +131,9 @@ func (p *program) revokeLogin(ctx context.Context, m contexts.Manager) error {
 
 func (p *program) logoutCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "logout", Short: "End your login, here and at the manager",
-		Long: `End the login of the current context, here and at the manager. The context keeps its address. A token that "context add"
-saved is only forgotten, because it may be in use elsewhere.`,
+		Use: "logout", Short: "Log out and revoke your login token",
+		Long: `Log out of the current context and revoke its login token. The context keeps its URL. A token saved by
+"context add" is only removed locally, because it may be in use elsewhere.`,
 		Example: "  talos-manager logout\n  talos-manager logout --context staging", Args: expectArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return clierr.AddHint(p.logout(cmd.Context()))
@@ -175,14 +175,14 @@ func (p *program) logout(ctx context.Context) error {
 	}
 	p.Notef("logged out of %s", m.URL)
 	if m.LoginID == "" {
-		p.Notef("its API token is forgotten here, and stays valid until it is revoked")
+		p.Notef("the API token was removed locally, and remains valid until it is revoked")
 	}
 	return nil
 }
 
 func (p *program) whoamiCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "whoami", Short: "Show who you are to the manager, and your rights", Example: "  talos-manager whoami", Args: expectArgs(),
+		Use: "whoami", Short: "Show the current user and roles", Example: "  talos-manager whoami", Args: expectArgs(),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			me, err := c.Me(ctx)
 			if err != nil {
@@ -194,11 +194,11 @@ func (p *program) whoamiCommand() *cobra.Command {
 			defer p.warnOfSSOExpiry(me.SSOExpiresAt)
 			return p.show(me, func(t *term.Table) {
 				t.Field("Manager", c.URL())
-				t.Field("Person", me.Person)
-				t.Field("Rights", access.DescribeBindings(me.Roles))
+				t.Field("User", me.Person)
+				t.Field("Roles", access.DescribeBindings(me.Roles))
 				if me.Token != nil {
 					t.Field("Token", me.Token.Name)
-					t.Field("Ends", formatTimeLeft(t, fleet.Earliest(me.Token.ExpiresAt, me.SSOExpiresAt)))
+					t.Field("Expires", formatTimeLeft(t, fleet.Earliest(me.Token.ExpiresAt, me.SSOExpiresAt)))
 				}
 			})
 		}),

@@ -41,7 +41,7 @@ func (p *program) authorizeInBrowser(ctx context.Context, managerURL string, noB
 	if errors.Is(err, errNoBrowser) {
 		l.config.RedirectURL, l.state = "", ""
 		p.Notef("Open this link in a browser on any computer:\n\n  %s\n", l.link())
-		code, err = p.Prompt(ctx, "Paste the code that the page shows: ")
+		code, err = p.Prompt(ctx, "Paste the code from the browser: ")
 	}
 	if err != nil {
 		return "", err
@@ -66,7 +66,7 @@ func (l *browserLogin) exchange(ctx context.Context, code string) (token string,
 	return answer.AccessToken, nil
 }
 
-var errNoBrowser = errors.New("no browser opens")
+var errNoBrowser = errors.New("cannot open a browser")
 
 // browserCommand returns the command that opens a link on this computer's screen, or nil.
 func browserCommand() []string {
@@ -100,7 +100,7 @@ func (p *program) receiveCode(ctx context.Context, l *browserLogin, browser []st
 	opener := exec.Command(browser[0], append(browser[1:], l.link())...)
 	opened := make(chan error, 1)
 	go func() { opened <- opener.Run() }() // some openers stay as long as the browser
-	p.Notef("Confirm the login in your browser. If it shows nothing, use --no-browser.")
+	p.Notef("Confirm the login in your browser. If nothing opens, use --no-browser.")
 	timeout := time.After(loginTimeout)
 	for {
 		select {
@@ -120,7 +120,7 @@ func (p *program) receiveCode(ctx context.Context, l *browserLogin, browser []st
 
 // codeReceiver passes on the code of the request that has the login's state. Any page that the browser shows can send requests here.
 func codeReceiver(state string, codes chan<- string) http.HandlerFunc {
-	const answer = "The command has got your confirmation. You can close this tab.\n"
+	const answer = "Login confirmed. You can close this tab.\n"
 	return func(w http.ResponseWriter, r *http.Request) {
 		query := r.URL.Query()
 		if query.Get("state") != state {

@@ -14,11 +14,11 @@ import (
 // logsCommand returns log search under the name that kubectl, talosctl and flyctl have, with a node and a service as arguments.
 func (p *program) logsCommand() *cobra.Command {
 	cmd := p.logSearch()
-	cmd.Use, cmd.Short = "logs [NODE] [SERVICE]", "Print the logs of all nodes, of one, or of a service"
-	cmd.Long = `Print the last lines that nodes have logged, from the manager's store: see "log search" and docs/guides/logs.md.
+	cmd.Use, cmd.Short = "logs [NODE] [SERVICE]", "Print node and service logs"
+	cmd.Long = `Print the most recent node logs from the manager's log store: see "log search" and docs/guides/logs.md.
 
-With NODE and SERVICE, the lines come from the node itself, so the manager need not store any. A filter or an output format still
-needs the store. As in talosctl, -n may name the nodes instead.`
+With NODE and SERVICE, logs are read directly from the node, so no log store is needed unless you use a filter or an
+output format. As in talosctl, you can also select nodes with -n.`
 	cmd.Example = `  talos-manager logs --follow
   talos-manager logs worker-1 --since 1h
   talos-manager logs worker-1 kubelet --limit 20

@@ -12,14 +12,14 @@ import (
 )
 
 func (p *program) machineConfigCommand() *cobra.Command {
-	return p.newGroupCommand("machine-config", "Machine configs of servers", "", p.machineConfigShow(), p.machineConfigExplain(), p.machineConfigDiff())
+	return p.newGroupCommand("machine-config", "Show, explain and compare machine configs", "", p.machineConfigShow(), p.machineConfigExplain(), p.machineConfigDiff())
 }
 
 func (p *program) machineConfigShow() *cobra.Command {
 	var secrets, running bool
 	cmd := &cobra.Command{
-		Use: "show SERVER", Short: "Print the machine config that a server has or would get",
-		Long:    "Print the machine config that a server has or would get now. [secret] hides a secret; --show-secrets shows them, and the events\nnote it. With --running, print the config that the node runs now.",
+		Use: "show SERVER", Short: "Print a server's saved or running machine config",
+		Long:    "Print a server's saved machine config or, with --running, the config on its node. Secrets are redacted as [secret].\n--show-secrets reveals them, which is recorded as an event.",
 		Example: "  talos-manager machine-config show worker-1\n  talos-manager machine-config show worker-1 --show-secrets > worker-1.yaml", Args: expectArgs("SERVER"),
 		ValidArgsFunction: p.completeArgs(serverNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -39,7 +39,7 @@ func (p *program) machineConfigShow() *cobra.Command {
 		}),
 	}
 	cmd.Flags().BoolVar(&running, "running", false, "fetch the running config from the node")
-	cmd.Flags().BoolVar(&secrets, "show-secrets", false, "show the secrets, too; an event records it")
+	cmd.Flags().BoolVar(&secrets, "show-secrets", false, "reveal secrets; this is recorded as an event")
 	return cmd
 }
 
@@ -86,7 +86,7 @@ func annotateLines(text string, sources []string) []string {
 
 func (p *program) machineConfigDiff() *cobra.Command {
 	return &cobra.Command{
-		Use: "diff SERVER OTHER", Short: "Show the difference between the machine configs of two servers",
+		Use: "diff SERVER OTHER", Short: "Compare the machine configs of two servers",
 		Example: "  talos-manager machine-config diff worker-1 worker-2", Args: expectArgs("SERVER", "OTHER"),
 		ValidArgsFunction: p.completeArgs(serverNames, true),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -98,7 +98,7 @@ func (p *program) machineConfigDiff() *cobra.Command {
 				return p.show(d, nil)
 			}
 			if len(d.Documents) == 0 {
-				p.Notef("they mean the same")
+				p.Notef("no differences")
 				return nil
 			}
 			for line := range strings.Lines(d.Text) {

@@ -16,10 +16,10 @@ import (
 func (p *program) serverAdd() *cobra.Command {
 	var probe bool
 	cmd := &cobra.Command{
-		Use: "add NAME ADDRESS", Short: "Add a server of another provider by its address",
-		Long: `Add a server that no account lists. It needs a rescue system with root SSH, or Talos in maintenance mode. The manager
-cannot control its power: you restart it and boot its rescue system yourself. Its rescue system must accept the key that "talos-manager
-ssh-key show" prints. The address is an IP address, with a port if SSH is not on 22.`,
+		Use: "add NAME ADDRESS", Short: "Add a server from another provider by address",
+		Long: `Add a server that is not in any account. It must run Talos in maintenance mode, or a rescue system that
+accepts root SSH logins with the key from "ssh-key show". The manager cannot control its power: you restart it and boot
+its rescue system yourself. ADDRESS is an IP address, with a port if SSH is not on 22.`,
 		Example: `  talos-manager server add rack-7 198.51.100.7 --host-key SHA256:FINGERPRINT
   talos-manager server add edge-1 '[2001:db8::7]:2222' --architecture arm64 --probe`,
 		Args: expectArgs("NAME", "ADDRESS"),
@@ -34,11 +34,11 @@ ssh-key show" prints. The address is an IP address, with a port if SSH is not on
 		if probe {
 			return p.probeServer(ctx, c, s.Name)
 		}
-		p.Notef("server %s added; check what answers there: talos-manager server probe %s", s.Name, s.Arg())
+		p.Notef("server %s added; probe it: talos-manager server probe %s", s.Name, s.Arg())
 		return p.show(s, func(t *term.Table) { writeServerTable(t, []client.Server{s}) })
 	})
 	addStructFlags(cmd, client.NewServer{})
-	cmd.Flags().BoolVar(&probe, "probe", false, "check at once what answers there")
+	cmd.Flags().BoolVar(&probe, "probe", false, "probe the server after adding it")
 	p.completeFlag(cmd, "account", accountNames)
 
 	return cmd
@@ -46,8 +46,8 @@ ssh-key show" prints. The address is an IP address, with a port if SSH is not on
 
 func (p *program) serverProbe() *cobra.Command {
 	return &cobra.Command{
-		Use: "probe SERVER", Short: "Check what answers at the address of a server that you added by hand",
-		Long:    "Check what answers at the address of a server that you added by hand. A rescue system, or Talos in maintenance mode, reports\nthe hardware. Nothing changes on the machine.",
+		Use: "probe SERVER", Short: "Detect what is running on a manually added server",
+		Long:    "Detect what is running on a manually added server. A rescue system, or Talos in maintenance mode, also reports\nthe hardware. The server is not changed.",
 		Example: "  talos-manager server probe rack-7", Args: expectArgs("SERVER"),
 		ValidArgsFunction: p.completeArgs(serverNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -69,7 +69,7 @@ func (p *program) probeServer(ctx context.Context, c *client.Client, ref string)
 			t.Field("UUID", f.UUID)
 			writeMachineFacts(t, *f)
 			t.Block("disks", alignColumns(lists.Map(f.Disks, func(d client.Disk) []string {
-				return []string{d.Name, cmp.Or(d.ID, "(no identity)"), fleet.FormatBytes(d.SizeBytes), d.Model}
+				return []string{d.Name, cmp.Or(d.ID, "(no ID)"), fleet.FormatBytes(d.SizeBytes), d.Model}
 			})))
 		}
 		if found.Hint != "" {
@@ -80,7 +80,7 @@ func (p *program) probeServer(ctx context.Context, c *client.Client, ref string)
 
 func (p *program) serverMove() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "move SERVER", Short: "Change the address of a server that you added by hand",
+		Use: "move SERVER", Short: "Change the address of a manually added server",
 		Example: "  talos-manager server move rack-7 --address 198.51.100.8\n  talos-manager server move rack-7 --host-key ''", Args: expectArgs("SERVER"),
 		ValidArgsFunction: p.completeArgs(serverNames, false),
 	}
@@ -88,7 +88,7 @@ func (p *program) serverMove() *cobra.Command {
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 		change := requestFromFlags[client.ServerChange](cmd)
 		if change == (client.ServerChange{}) {
-			return &term.UsageError{Text: "server move: no change is given", Hint: "--address 198.51.100.8"}
+			return &term.UsageError{Text: "server move: no changes specified", Hint: "--address 198.51.100.8"}
 		}
 		s, err := c.ChangeServer(ctx, args[0], change)
 		if err != nil {
@@ -102,8 +102,8 @@ func (p *program) serverMove() *cobra.Command {
 
 var serverRemove = removeCommand{
 	Use:     "remove SERVER",
-	Short:   "Forget a server that no account lists",
-	Long:    "Forget a server that you added by hand, or that its account no longer lists. The machine does not change. Take the server\nout of its cluster first.",
+	Short:   "Remove only the record of a manual or missing server",
+	Long:    "Remove the record of a server that was added manually, or that its account no longer lists. The server itself is not\nchanged. Detach it from its cluster first.",
 	Example: "  talos-manager server remove rack-7",
 	Names:   serverNames,
 	Remove:  (*client.Client).RemoveServer,

@@ -14,13 +14,13 @@ import (
 )
 
 func (p *program) mirrorCommand() *cobra.Command {
-	return p.newGroupCommand("registry-cache", "The registry cache for nodes", `The registry cache fetches each container image once for all nodes. Start the manager with --mirror-listen, and point the
+	return p.newGroupCommand("registry-cache", "Inspect the pull-through registry cache", `The registry cache fetches each container image once for all nodes. Start the manager with --mirror-listen, and point the
 machine configs at it: see the recipe manager-mirror and docs/guides/registry-cache.md.`, p.mirrorStatus())
 }
 
 func (p *program) mirrorStatus() *cobra.Command {
 	return &cobra.Command{
-		Use: "status", Short: "Show the images that nodes have pulled, and failed pulls", Example: "  talos-manager registry-cache status", Args: expectArgs(),
+		Use: "status", Short: "Show pulled images and failed pulls", Example: "  talos-manager registry-cache status", Args: expectArgs(),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			s, err := c.Mirror(ctx)
 			if err != nil {
@@ -40,7 +40,7 @@ func writeMirrorStatus(t *term.Table, s client.MirrorStatus) {
 	for i, image := range s.Images {
 		if i == 0 {
 			fmt.Fprintln(t)
-			t.Row("IMAGE", "TAGS", "GIVEN", "FETCHED", "LAST ASKED", "LACKED")
+			t.Row("IMAGE", "TAGS", "SERVED", "FETCHED", "LAST PULL", "ERROR")
 		}
 		tags := strings.Join(image.Tags[:min(3, len(image.Tags))], ", ")
 		if more := len(image.Tags) - 3; more > 0 {
@@ -51,7 +51,7 @@ func writeMirrorStatus(t *term.Table, s client.MirrorStatus) {
 	for i, x := range s.Strangers {
 		if i == 0 {
 			fmt.Fprintln(t)
-			fmt.Fprintln(t, "These clients were refused: no known node has their addresses. If they are yours, add them to --mirror-from.")
+			fmt.Fprintln(t, "Requests from these unknown addresses were rejected. If they are yours, add them to --mirror-from.")
 			t.Row("ADDRESS", "REQUESTS", "LAST")
 		}
 		t.Row(x.Address, fmt.Sprint(x.Requests), t.Age(x.Last))

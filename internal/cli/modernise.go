@@ -21,10 +21,10 @@ func (p *program) configModernise() *cobra.Command {
 	var all, inPlace bool
 	var output outputFlags
 	cmd := &cobra.Command{
-		Use: "migrate FILE", Aliases: []string{"modernize"}, Short: "Update an old patch for a Talos version, without a manager",
-		Long: `Update a patch for a newer Talos version. Comments and ${variables} stay. The command says on stderr what it changed, and whether
-nodes do the same with the old patch and the new one. A part that only control planes accept becomes a patch of its own
-(--control-plane-output). The exit code is 3 if the new patch has another effect.`,
+		Use: "migrate FILE", Aliases: []string{"modernize"}, Short: "Migrate a patch file to a newer Talos version, offline",
+		Long: `Migrate a patch to a newer Talos version, preserving comments and ${variables}. The command reports its
+changes on stderr, and verifies that the new patch is equivalent. Settings that only control planes accept become a
+separate patch (--control-plane-output). The exit code is 3 if the new patch has a different effect.`,
 		Example: "  talos-manager config migrate all.yaml --talos-version v1.14.1 --write all-1.14.yaml", Args: expectArgs("FILE"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			text, err := p.readCheckedConfig(args[0])
@@ -32,12 +32,12 @@ nodes do the same with the old patch and the new one. A part that only control p
 				return err
 			}
 			if machineconfig.IsCompleteConfig(text) {
-				p.Notef("WARNING: %s is a whole machine config. This is for patches: what comes from the secrets of the cluster is not rewritten.\n"+
-					"A config for another version is made by: secrets generate --from-controlplane-config, then config generate --with-secrets", args[0])
+				p.Notef("WARNING: %s is a complete machine config, not a patch. Fields derived from the cluster's secrets are not migrated.\n"+
+					"To generate a config for another version, run secrets generate --from-controlplane-config, then config generate --with-secrets", args[0])
 			}
 			r := fleet.Role(role)
 			if r != "" && r != fleet.ControlPlane && r != fleet.Worker {
-				return &term.UsageError{Text: fmt.Sprintf("--role: there is no role %q", role), Hint: "controlplane or worker; none for both"}
+				return &term.UsageError{Text: fmt.Sprintf("--role: unknown role %q", role), Hint: "controlplane or worker; omit it for both"}
 			}
 			result, err := modernise.Rewrite(string(text), version, modernise.Options{Role: r, IncludeDeprecated: all})
 			if err != nil {
@@ -59,11 +59,11 @@ nodes do the same with the old patch and the new one. A part that only control p
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&version, "talos-version", machineconfig.NewestTalos(), "Talos version to update the patch for")
-	f.StringVar(&role, "role", "", "role of the nodes that get the patch, controlplane or worker; the default is both")
-	f.BoolVar(&all, "all", false, "also update deprecated fields that the version still accepts")
+	f.StringVar(&version, "talos-version", machineconfig.NewestTalos(), "Talos version to migrate to")
+	f.StringVar(&role, "role", "", "role of the target nodes: controlplane or worker; default: both")
+	f.BoolVar(&all, "all", false, "also migrate deprecated fields that the version still accepts")
 	f.StringVar(&output.path, "write", "-", `file to write the result to, "-" for stdout`)
-	f.StringVar(&controlPlaneFile, "control-plane-output", "", "file for the part that only control planes accept; the default is the end of the result")
+	f.StringVar(&controlPlaneFile, "control-plane-output", "", "file for settings that only control planes accept; default: appended to the result")
 	f.BoolVarP(&inPlace, "in-place", "i", false, "overwrite the file")
 	f.BoolVarP(&output.force, "force", "f", false, "overwrite files")
 	must(cmd.MarkFlagFilename("write"))
@@ -84,7 +84,7 @@ func (p *program) writeModernised(file, version string, result *modernise.Result
 	}
 
 	if result.ControlPlane != "" && controlPlaneFile == "" && output.path != "-" {
-		return &term.UsageError{Text: "a part of the result is for control planes only, and needs a file of its own", Hint: "name it: --control-plane-output planes.yaml; or name the role that gets the patch: --role"}
+		return &term.UsageError{Text: "part of the result is for control planes only, and needs a separate file", Hint: "add --control-plane-output planes.yaml, or specify the patch's role with --role"}
 	}
 	if output.path != "-" && !output.force {
 		if err := creds.CheckNotExists(output.path); err != nil {
@@ -110,36 +110,36 @@ func behaviorChangeError(file string, result *modernise.Result) error {
 	if result.Proof.Verdict != modernise.Differs {
 		return nil
 	}
-	return fleet.Errorf(fleet.Invalid, "%s: the new patch has another effect: %d differences", file, len(result.Proof.Differences)).
-		WithHint("read them above, and correct the result by hand")
+	return fleet.Errorf(fleet.Invalid, "%s: the new patch has a different effect: %d differences", file, len(result.Proof.Differences)).
+		WithHint("review them above, and fix the result manually")
 }
 
 // unusableResultError returns an error if no node would accept the result, because the patch is broken rather than outdated.
 func unusableResultError(file, version string, result *modernise.Result) error {
 	for _, f := range schema.Lint([]byte(result.Text), version) {
 		if f.Problem == schema.TooNew {
-			return fleet.Errorf(fleet.Invalid, "%s: it is too new for Talos %s, and cannot be rewritten: %s", file, version, f.Message).WithHint("%s", f.Hint)
+			return fleet.Errorf(fleet.Invalid, "%s: too new for Talos %s, and cannot be migrated: %s", file, version, f.Message).WithHint("%s", f.Hint)
 		}
 	}
 	problem := ""
 	switch result.Proof.Verdict {
 	case modernise.Refused:
-		problem = fmt.Sprintf("Talos %s would refuse the result: %s", version, result.Proof.Problem)
+		problem = fmt.Sprintf("Talos %s would reject the result: %s", version, result.Proof.Problem)
 	case modernise.Unproven: // no version accepts the old patch, but the new one may still be valid
 		all := machineconfig.Lint([]byte(result.Text), version)
 		if i := slices.IndexFunc(all, func(f schema.Finding) bool { return f.Severity == schema.Error }); i >= 0 {
-			problem = "it is not old but broken: " + all[i].Message
+			problem = "the patch is invalid, not outdated: " + all[i].Message
 		}
 	}
 	if i := slices.IndexFunc(result.Notes, func(n modernise.Note) bool { return n.Kind == modernise.ByHand }); i >= 0 && result.Proof.Verdict == modernise.Unproven {
 		n := result.Notes[i]
-		return fleet.Errorf(fleet.Invalid, "%s: line %d: %s cannot be rewritten, and would be lost", file, n.Line, n.Path).WithHint("%s", n.Text)
+		return fleet.Errorf(fleet.Invalid, "%s: line %d: %s cannot be migrated, and would be lost", file, n.Line, n.Path).WithHint("%s", n.Text)
 	}
 	if problem == "" {
 		return nil
 	}
 	return fleet.Errorf(fleet.Invalid, "%s: %s", file, problem).
-		WithHint("correct the patch first: talos-manager config lint %s --talos-version %s", file, version)
+		WithHint("fix the patch first: talos-manager config lint %s --talos-version %s", file, version)
 }
 
 func (p *program) printModerniseReport(file, version string, result *modernise.Result) {
@@ -161,11 +161,11 @@ func (p *program) printModerniseReport(file, version string, result *modernise.R
 
 	switch result.Proof.Verdict {
 	case modernise.Equal:
-		p.Notef("proven: nodes do the same with it")
+		p.Notef("verified: the new patch is equivalent")
 	case modernise.EqualOlder:
-		p.Notef("proven: nodes do with it what Talos %s did with the old one, which %s refuses", result.Proof.Against, version)
+		p.Notef("verified: equivalent to the old patch on Talos %s; %s rejects the old patch", result.Proof.Against, version)
 	case modernise.Unproven:
-		p.Notef("not proven: %s", result.Proof.Problem)
+		p.Notef("not verified: %s", result.Proof.Problem)
 	}
 
 	for _, x := range result.Proof.Differences {

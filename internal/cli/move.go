@@ -30,13 +30,14 @@ type moveFlags struct {
 func (p *program) moveCommand() *cobra.Command {
 	var o moveFlags
 	cmd := &cobra.Command{
-		Use: "move USER@SERVER --host NAME", Short: "Move this computer's manager to a Linux server",
-		Long: `Move this computer's manager to a Linux server with systemd and a public name. Its database, encryption key, password,
-settings and node logs go along; API tokens stay valid, and your context follows. The command checks everything, shows
-what it will do, and asks. The manager stops here before it starts there, and does not start here again.
+		Use: "move USER@SERVER --host NAME", Short: "Move the local manager to a Linux server",
+		Long: `Move the local manager to a Linux server with systemd and a public DNS name. The database, encryption key,
+password, settings and node logs are copied; API tokens remain valid, and your context is updated. The command runs
+preflight checks, shows its plan, and asks for confirmation. The local manager stops permanently before the new one
+starts.
 
-It uses your ssh program and its settings. USER must be root, or have sudo without a password. If the command is
-interrupted, repeat it.`,
+It uses your ssh client and configuration. USER must be root or have passwordless sudo. If the command is interrupted,
+run it again.`,
 		Example: `  talos-manager move root@203.0.113.7 --host manager.example.com --acme-email ops@example.com
 
   # behind your own proxy
@@ -45,13 +46,13 @@ interrupted, repeat it.`,
 		RunE: func(cmd *cobra.Command, args []string) error { return p.moveManager(cmd.Context(), args[0], o) },
 	}
 	f := cmd.Flags()
-	f.StringVar(&o.host, "host", "", "public NAME of the manager; it must lead to the server")
+	f.StringVar(&o.host, "host", "", "the manager's public DNS NAME, which must resolve to the server")
 	f.StringVar(&o.https.ACMEEmail, "acme-email", "", "get the certificate from Let's Encrypt, with this contact address; you accept its terms")
 	f.StringVar(&o.https.Listen, "listen", "", "address on the server that your own HTTPS proxy forwards to, like 127.0.0.1:8080")
-	f.StringVar(&o.program, "binary", "", "FILE with this version of talos-manager for the server, if this one is for another system")
-	f.StringVar(&o.dataDir, "data-dir", "", "the manager's folder on this computer (DATA_DIR); empty: as up finds it")
+	f.StringVar(&o.program, "binary", "", "FILE with the same talos-manager version, if the server has a different OS or architecture")
+	f.StringVar(&o.dataDir, "data-dir", "", "local data directory (DATA_DIR); default: the one that up uses")
 	f.DurationVar(&o.timeout, "timeout", 2*time.Minute, "how long to wait for the manager at its public name")
-	f.BoolVarP(&o.yes, "yes", "y", false, "do not ask")
+	f.BoolVarP(&o.yes, "yes", "y", false, "skip the confirmation prompt")
 	must(cmd.MarkFlagRequired("host"))
 
 	return cmd
@@ -125,10 +126,10 @@ func (p *program) confirmMove(ctx context.Context, m *move.Move, o moveFlags) (p
 	}
 	if o.https == (move.HTTPS{}) {
 		if !p.IsInteractive() {
-			return nil, &term.UsageError{Text: "move: how does the manager get HTTPS?", Hint: "from Let's Encrypt: --acme-email ops@example.com. Behind your own proxy: --listen 127.0.0.1:8080"}
+			return nil, &term.UsageError{Text: "move: no HTTPS method specified", Hint: "from Let's Encrypt: --acme-email ops@example.com. Behind your own proxy: --listen 127.0.0.1:8080"}
 		}
 		p.Notef("The manager gets its certificate from Let's Encrypt, whose terms you accept.\nBehind your own proxy, use --listen instead.")
-		if o.https.ACMEEmail, err = p.Prompt(ctx, "Your e-mail address: "); err != nil {
+		if o.https.ACMEEmail, err = p.Prompt(ctx, "Your email address: "); err != nil {
 			return nil, err
 		}
 	}
@@ -143,9 +144,9 @@ func (p *program) confirmMove(ctx context.Context, m *move.Move, o moveFlags) (p
 	}
 
 	if !p.IsInteractive() {
-		return nil, fleet.Errorf(fleet.Refused, "nobody is at a terminal to confirm the move").WithHint("add --yes if you want that")
+		return nil, fleet.Errorf(fleet.Refused, "confirmation required to move the manager, but there is no terminal").WithHint("add --yes to confirm")
 	}
-	return plan, p.ConfirmYes(ctx, "Move it?")
+	return plan, p.ConfirmYes(ctx, "Move the manager?")
 }
 
 func writeMovePlan(t *term.Table, dataDir string, plan *move.Plan) {
@@ -153,7 +154,7 @@ func writeMovePlan(t *term.Table, dataDir string, plan *move.Plan) {
 	if plan.ACMEEmail == "" {
 		https = "your proxy, which forwards to " + plan.Listen
 	}
-	program := "installed there already"
+	program := "already installed"
 	if plan.Program != "" {
 		program = plan.Program
 	}
@@ -165,12 +166,12 @@ func writeMovePlan(t *term.Table, dataDir string, plan *move.Plan) {
 	t.Field("binary", program)
 	t.Field("replaces", plan.Replaces)
 	t.Field("records", fmt.Sprintf("clusters %d, servers %d, accounts %d, configs %d", plan.Summary.Clusters, plan.Summary.Servers, plan.Summary.Accounts, plan.Summary.Configs))
-	t.Field("with", "encryption key, password, API tokens, node logs; no caches")
+	t.Field("includes", "encryption key, password, API tokens, node logs; no caches")
 	t.Block("settings", term.WrapText(strings.Join(plan.Settings, ", "), term.MaxTextWidth-2))
 	for _, warning := range plan.Warnings {
 		t.Block("warning", term.WrapWords(warning, term.MaxTextWidth-2, term.SplitKeepingCommands))
 	}
-	fmt.Fprint(t, "\nThe manager stops here before it starts there, and does not start here again.\nIts server must reach your nodes on ports 22, 6443 and 50000.\n")
+	fmt.Fprint(t, "\nThe local manager stops permanently before the new one starts.\nThe server must be able to reach your nodes on ports 22, 6443 and 50000.\n")
 }
 
 // switchContexts points the contexts of the moved manager to its new address. If there is none, it adds one with the move's token.
@@ -184,7 +185,7 @@ func (p *program) switchContexts(ctx context.Context, dataDir string, mark app.M
 	if err != nil {
 		return false, err
 	}
-	p.Notef("context %s is used from now on: %s", current, mark.URL)
+	p.Notef("switched to context %s: %s", current, mark.URL)
 	return usesToken, nil
 }
 
@@ -223,7 +224,7 @@ func (p *program) showMoved(dataDir string, mark app.MoveMark) error {
 		OldFolder string `json:"oldFolder"`
 	}{mark.URL, mark.Server, dataDir}
 	if os.Getenv("TALOS_MANAGER_URL") != "" {
-		p.Notef("TALOS_MANAGER_URL is set, and wins over the context: set it to %s", mark.URL)
+		p.Notef("TALOS_MANAGER_URL overrides the context: set it to %s", mark.URL)
 	}
 
 	return p.show(moved, func(t *term.Table) {

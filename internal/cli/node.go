@@ -21,13 +21,13 @@ import (
 
 func (p *program) nodeCommand() *cobra.Command {
 	group := p.newGroupCommand("node", "Inspect running nodes: services, load, disks, logs", `Inspect the current state of nodes: their services, load, disks, network, containers, and logs. Several nodes share one table.`,
-		p.newNodeTableCommand("services", "List the services of nodes", "services", "SERVICE, STATE, HEALTH, SINCE, LAST EVENT", serviceRows),
+		p.newNodeTableCommand("services", "List node services", "services", "SERVICE, STATE, HEALTH, SINCE, LAST EVENT", serviceRows),
 		p.nodeTop(),
-		p.newNodeTableCommand("disks", "List the disks and volumes of nodes", "disks", "VOLUME, AT, SIZE, USED, FILE SYSTEM, MOUNTED, STATE", diskRows),
-		p.newNodeTableCommand("network", "List the network cards and addresses of nodes, and their peers in KubeSpan", "network", "LINK, KIND, STATE, SPEED, MTU, MAC, ADDRESSES", linkRows),
-		p.newNodeTableCommand("containers", "List the containers of nodes", "containers", "POD, CONTAINER, STATE, IMAGE, ID", containerRows),
-		p.newNodeTableCommand("system", "List the system extensions, kernel modules and kernel arguments of nodes", "system", "KIND, NAME, VERSION, ABOUT", systemRows),
-		p.newNodeTableCommand("certificates", "Show when the certificates of nodes expire", "certificates", "CERTIFICATE, VALID UNTIL, LEFT", certificateRows),
+		p.newNodeTableCommand("disks", "List disks and volumes", "disks", "VOLUME, AT, SIZE, USED, FILE SYSTEM, MOUNTED, STATE", diskRows),
+		p.newNodeTableCommand("network", "List network interfaces, addresses and KubeSpan peers", "network", "LINK, KIND, STATE, SPEED, MTU, MAC, ADDRESSES", linkRows),
+		p.newNodeTableCommand("containers", "List containers", "containers", "POD, CONTAINER, STATE, IMAGE, ID", containerRows),
+		p.newNodeTableCommand("system", "List system extensions, kernel modules and kernel arguments", "system", "KIND, NAME, VERSION, ABOUT", systemRows),
+		p.newNodeTableCommand("certificates", "Show when node certificates expire", "certificates", "CERTIFICATE, VALID UNTIL, LEFT", certificateRows),
 		p.nodeLogs(), p.nodeDmesg(), p.nodeEvents(), p.nodeService(), p.nodeRead(), p.nodeSupport())
 	for _, cmd := range group.Commands() {
 		p.addNodesFlag(cmd)
@@ -97,7 +97,7 @@ func (p *program) noteWaitingServices(ctx context.Context, c *client.Client, nod
 			cluster, name := server.Assignment.Cluster.Name, term.StripControlChars(strings.TrimPrefix(s.ID, "ext-"))
 			if key := [2]string{cluster, name}; !noted[key] {
 				noted[key] = true
-				p.Notef("warning: ext-%s waits for an ExtensionServiceConfig named %s", name, name)
+				p.Notef("warning: ext-%s is waiting for an ExtensionServiceConfig named %s", name, name)
 				p.Notef("hint: add it: %s", fleet.ServiceConfigCommand(cluster, name))
 				p.Notef("hint: then: %s", fleet.Command("cluster apply", cluster))
 			}
@@ -139,7 +139,7 @@ func linkRows(t *term.Table, n client.NodeInside, row func(...string)) {
 		row(l.Name, l.Kind, state, speed, fmt.Sprint(l.MTU), l.MAC, strings.Join(l.Addresses, ", "))
 	}
 	for _, peer := range n.Peers {
-		row(peer.Name, "KubeSpan", peer.State, "", "", "", peer.Endpoint+", last heard of "+cmp.Or(t.Age(peer.Handshake), "never"))
+		row(peer.Name, "KubeSpan", peer.State, "", "", "", peer.Endpoint+t.Label(", last heard of ", ", last handshake ")+cmp.Or(t.Age(peer.Handshake), "never"))
 	}
 }
 
@@ -181,7 +181,7 @@ func (p *program) nodeTop() *cobra.Command {
 	var maxProcesses int
 	var watch bool
 	cmd := &cobra.Command{
-		Use: "top NODE...", Short: "Show the load of nodes and their busiest processes", Args: expectArgs("NODE..."), ValidArgsFunction: p.completeArgs(serverNames, true),
+		Use: "top NODE...", Short: "Show CPU and memory usage, and the busiest processes", Args: expectArgs("NODE..."), ValidArgsFunction: p.completeArgs(serverNames, true),
 		Example: "  talos-manager node top worker-1 --watch\n  talos-manager node top worker-1 worker-2 --limit 0",
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			for {
@@ -202,7 +202,7 @@ func (p *program) nodeTop() *cobra.Command {
 			}
 		}),
 	}
-	cmd.Flags().IntVar(&maxProcesses, "limit", 15, "how many processes to show for each node; -1 is all")
+	cmd.Flags().IntVar(&maxProcesses, "limit", 15, "number of processes per node; -1 for all")
 	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "refresh every two seconds")
 	return cmd
 }
@@ -214,7 +214,7 @@ func (p *program) showTop(all []client.NodeInside, maxProcesses int) error {
 		}
 	}
 	return p.show(all, func(t *term.Table) {
-		t.Row("NODE", "UP", "PROCESSORS", "LOAD", "MEMORY")
+		t.Row("NODE", "UPTIME", "CPU", "LOAD", "MEMORY")
 		for _, n := range all {
 			if l, m := n.Load, n.Memory; l != nil && m != nil {
 				t.Row(n.Node.Name, t.Age(l.Booted), fmt.Sprintf("%.0f%% of %d", l.Busy, l.Cores), fmt.Sprintf("%.2f %.2f %.2f", l.Average[0], l.Average[1], l.Average[2]),
@@ -225,7 +225,7 @@ func (p *program) showTop(all []client.NodeInside, maxProcesses int) error {
 			return
 		}
 		fmt.Fprintln(t)
-		t.Row("NODE", "PID", "BUSY", "TIME", "MEMORY", "THREADS", "PROGRAM")
+		t.Row("NODE", "PID", "CPU", "CPU TIME", "MEMORY", "THREADS", "COMMAND")
 		for _, n := range all {
 			for _, x := range n.Processes {
 				t.Row(n.Node.Name, fmt.Sprint(x.PID), fmt.Sprintf("%.1f%%", x.Busy), term.FormatDuration(time.Duration(x.Seconds)*time.Second), fleet.FormatBytes(x.Memory), fmt.Sprint(x.Threads), truncateText(cmp.Or(x.Arguments, x.Command), maxCommandWidth))
@@ -237,9 +237,9 @@ func (p *program) showTop(all []client.NodeInside, maxProcesses int) error {
 func (p *program) nodeLogs() *cobra.Command {
 	var o client.NodeLogOptions
 	cmd := &cobra.Command{
-		Use: "logs NODE... SOURCE", Short: "Print the log of a service or container on nodes", Args: expectArgs("NODE...", "SOURCE"), ValidArgsFunction: p.completeNodesAndService,
-		Long: `Print the last lines of a log, read directly from the nodes. SOURCE is a service, as "talos-manager node services" lists them, or the ID of a container, as
-"talos-manager node containers" does.`,
+		Use: "logs NODE... SOURCE", Short: "Print service or container logs", Args: expectArgs("NODE...", "SOURCE"), ValidArgsFunction: p.completeNodesAndService,
+		Long: `Print the most recent log lines, read directly from the nodes. SOURCE is a service from "node services", or
+a container ID from "node containers".`,
 		Example: "  talos-manager node logs worker-1 kubelet --follow\n  talos-manager node logs control-plane-1 control-plane-2 etcd --tail 20",
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			o.Source = args[len(args)-1]
@@ -253,7 +253,7 @@ func (p *program) nodeLogs() *cobra.Command {
 func (p *program) nodeDmesg() *cobra.Command {
 	o := client.NodeLogOptions{Source: "kernel"}
 	cmd := &cobra.Command{
-		Use: "dmesg NODE...", Short: "Print the kernel log of nodes", Example: "  talos-manager node dmesg worker-1 --follow", Args: expectArgs("NODE..."), ValidArgsFunction: p.completeArgs(serverNames, true),
+		Use: "dmesg NODE...", Short: "Print kernel logs", Example: "  talos-manager node dmesg worker-1 --follow", Args: expectArgs("NODE..."), ValidArgsFunction: p.completeArgs(serverNames, true),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error { return p.printLogs(ctx, c, args, o) }),
 	}
 	addNodeLogFlags(cmd, &o)
@@ -264,7 +264,7 @@ func (p *program) nodeDmesg() *cobra.Command {
 func (p *program) nodeEvents() *cobra.Command {
 	var follow bool
 	cmd := &cobra.Command{
-		Use: "events NODE...", Short: "Print the Talos events of nodes", Example: "  talos-manager node events worker-1 --follow", Args: expectArgs("NODE..."), ValidArgsFunction: p.completeArgs(serverNames, true),
+		Use: "events NODE...", Short: "Print Talos events", Example: "  talos-manager node events worker-1 --follow", Args: expectArgs("NODE..."), ValidArgsFunction: p.completeArgs(serverNames, true),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if follow {
 				return p.printLogs(ctx, c, args, client.NodeLogOptions{Source: "events", Follow: true})
@@ -274,7 +274,7 @@ func (p *program) nodeEvents() *cobra.Command {
 				return err
 			}
 			return errors.Join(p.show(all, func(t *term.Table) {
-				t.Row("NODE", "ABOUT", "EVENT")
+				t.Row("NODE", "SUBJECT", "EVENT")
 				for _, n := range all {
 					for _, e := range n.Events {
 						t.Row(n.Node.Name, e.Kind, e.Text)
@@ -283,13 +283,13 @@ func (p *program) nodeEvents() *cobra.Command {
 			}), err)
 		}),
 	}
-	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "keep printing new events")
+	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "stream new events")
 	return cmd
 }
 
 func addNodeLogFlags(cmd *cobra.Command, o *client.NodeLogOptions) {
-	cmd.Flags().IntVar(&o.Last, "tail", 100, "how many past lines to print; -1 is all")
-	cmd.Flags().BoolVarP(&o.Follow, "follow", "f", false, "keep printing new lines")
+	cmd.Flags().IntVar(&o.Last, "tail", 100, "number of recent lines to print; -1 for all")
+	cmd.Flags().BoolVarP(&o.Follow, "follow", "f", false, "stream new lines")
 }
 
 // printLogs prints the lines of several nodes as they arrive, prefixed with the node's name if there is more than one.
@@ -318,16 +318,16 @@ func (p *program) printLogs(ctx context.Context, c *client.Client, names []strin
 
 func (p *program) nodeService() *cobra.Command {
 	return &cobra.Command{
-		Use: "service NODE {start|stop|restart} SERVICE", Short: "Start, stop or restart a service of a node", Args: expectArgs("NODE", "{start|stop|restart}", "SERVICE"), ValidArgsFunction: p.completeServiceAction,
+		Use: "service NODE {start|stop|restart} SERVICE", Short: "Start, stop or restart a service on a node", Args: expectArgs("NODE", "{start|stop|restart}", "SERVICE"), ValidArgsFunction: p.completeServiceAction,
 		Long: `Talos can restart the kubelet, and control the services of system extensions. "node services" lists them.`,
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if !slices.Contains(serviceActions, args[1]) {
-				return &term.UsageError{Text: fmt.Sprintf("%q is not an action for a service", args[1]), Hint: "write start, stop or restart"}
+				return &term.UsageError{Text: fmt.Sprintf("unknown service action %q", args[1]), Hint: "use start, stop or restart"}
 			}
 			if err := c.ChangeService(ctx, args[0], args[2], args[1]); err != nil {
 				return err
 			}
-			p.Notef("Talos on %s was told to %s %s", args[0], args[1], args[2])
+			p.Notef("%s: requested %s of %s", args[0], args[1], args[2])
 			return nil
 		}),
 	}
@@ -352,13 +352,13 @@ func (p *program) nodeSupport() *cobra.Command {
 	var file string
 	cmd := &cobra.Command{
 		Use: "support NODE...", Short: "Collect a support bundle for troubleshooting nodes", Args: expectArgs("NODE..."), ValidArgsFunction: p.completeArgs(serverNames, true),
-		Long: `Collect logs, Talos resources and Kubernetes state in a ZIP file, for a bug report. It has names and addresses, but no
-secrets of clusters or patches. Review it before you share it.`,
+		Long: `Collect logs, Talos resources and Kubernetes state in a ZIP file for a bug report. It contains names and
+addresses, but no cluster or patch secrets. Review it before you share it.`,
 		Example: "  talos-manager node support control-plane-1 worker-1 -f support.zip",
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			out, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 			if errors.Is(err, os.ErrExist) {
-				return &term.UsageError{Text: file + " exists already", Hint: "name another file with -f"}
+				return &term.UsageError{Text: file + " already exists", Hint: "specify another file with -f"}
 			}
 			if err != nil {
 				return err

@@ -8,7 +8,7 @@ import (
 
 // addNodesFlag lets a command whose first arguments are nodes also take them as talosctl does: -n 10.0.1.1,10.0.1.2.
 func (p *program) addNodesFlag(cmd *cobra.Command) {
-	nodes := cmd.Flags().StringSliceP("nodes", "n", nil, "names or addresses of nodes, with commas between, in place of the argument NODE")
+	nodes := cmd.Flags().StringSliceP("nodes", "n", nil, "comma-separated node names or addresses, instead of the NODE argument")
 	p.completeFlag(cmd, "nodes", serverNames)
 
 	checkArgs, run, complete := cmd.Args, cmd.RunE, cmd.ValidArgsFunction

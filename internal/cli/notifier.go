@@ -12,17 +12,17 @@ import (
 )
 
 func (p *program) notifierCommand() *cobra.Command {
-	return p.newGroupCommand("alert-channel", "Alert channels: chat, e-mail, ntfy, webhook", `Alert channels get a message when a problem begins and when it ends: unhealthy clusters, operations that ask or have
-stopped, accounts that cannot be read. Similar problems share a line.`,
+	return p.newGroupCommand("alert-channel", "Manage alert channels: chat, email, ntfy, webhook", `Alert channels are notified when a problem starts and when it is resolved: unhealthy clusters, operations
+that fail or need input, and accounts that cannot be synced. Similar problems are grouped.`,
 		p.notifierAdd(), notifierList.build(p), p.notifierUpdate(), p.notifierTest(), notifierRemove.build(p))
 }
 
 func (p *program) notifierAdd() *cobra.Command {
 	var n client.NewNotifier
 	cmd := &cobra.Command{
-		Use: "add NAME --kind KIND", Short: "Add an alert channel, after a test message",
-		Long: `Send a test message, and add the alert channel if it is accepted. The address of a chat's webhook is a secret: leave out
---address, and the command asks for it.`,
+		Use: "add NAME --kind KIND", Short: "Test and add an alert channel",
+		Long: `Send a test message, and add the alert channel if it is accepted. A chat webhook URL is a secret: omit
+--address to be prompted for it.`,
 		Example: `  talos-manager alert-channel add ops --kind slack
   talos-manager alert-channel add anna --kind email --address anna@example.com --urgent-only
   talos-manager alert-channel add phone --kind ntfy --address https://ntfy.sh/TOPIC --quiet 'daily 22:00-07:00' --time-zone Europe/Berlin`,
@@ -31,7 +31,7 @@ func (p *program) notifierAdd() *cobra.Command {
 			n.Name = args[0]
 			readStructFlags(p.cmd.Flags(), &n)
 			if n.Address == "" {
-				if n.Address, err = p.readSecret(ctx, "address-stdin", "address of the alert channel"); err != nil {
+				if n.Address, err = p.readSecret(ctx, "address-stdin", "alert channel address"); err != nil {
 					return err
 				}
 			}
@@ -55,7 +55,7 @@ func (p *program) notifierAdd() *cobra.Command {
 
 var notifierList = listCommand[client.Notifier]{
 	Use:     "list",
-	Short:   "List the alert channels",
+	Short:   "List alert channels",
 	Example: "  talos-manager alert-channel list",
 	List:    (*client.Client).Notifiers,
 	Noun:    "alert channels",
@@ -75,24 +75,24 @@ var notifierList = listCommand[client.Notifier]{
 func (p *program) notifierUpdate() *cobra.Command {
 	var stdin bool
 	cmd := &cobra.Command{
-		Use: "update NOTIFIER", Short: "Change an alert channel; a new address is tested first",
+		Use: "update CHANNEL", Short: "Update an alert channel; a new address is tested first",
 		Example: `  talos-manager alert-channel update phone --quiet 'daily 23:00-06:00'
   talos-manager alert-channel update ops --address-stdin < address
   talos-manager alert-channel update anna --urgent-only=false --quiet ''`,
-		Args: expectArgs("NOTIFIER"), ValidArgsFunction: p.completeArgs(notifierNames, false),
+		Args: expectArgs("CHANNEL"), ValidArgsFunction: p.completeArgs(notifierNames, false),
 	}
 	f := cmd.Flags()
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 		u := requestFromFlags[client.NotifierUpdate](cmd)
 		if stdin {
-			address, err := p.readSecret(ctx, "address-stdin", "address of the alert channel")
+			address, err := p.readSecret(ctx, "address-stdin", "alert channel address")
 			if err != nil {
 				return err
 			}
 			u.Address = &address
 		}
 		if u == (client.NotifierUpdate{}) {
-			return &term.UsageError{Text: "alert-channel update: no change is given", Hint: cmd.UseLine()}
+			return &term.UsageError{Text: "alert-channel update: no changes specified", Hint: cmd.UseLine()}
 		}
 		n, err := c.UpdateNotifier(ctx, args[0], u)
 		if err != nil {
@@ -100,7 +100,7 @@ func (p *program) notifierUpdate() *cobra.Command {
 		}
 		return notifierList.showOne(p, n)
 	})
-	f.String("name", "", "another name")
+	f.String("name", "", "new name")
 	addStructFlags(cmd, client.NotifierUpdate{})
 	f.BoolVar(&stdin, "address-stdin", false, "read the address from stdin")
 	markInputFlags(f, "address")
@@ -110,7 +110,7 @@ func (p *program) notifierUpdate() *cobra.Command {
 
 func (p *program) notifierTest() *cobra.Command {
 	return &cobra.Command{
-		Use: "test NOTIFIER", Short: "Send a test message to an alert channel", Example: "  talos-manager alert-channel test ops", Args: expectArgs("NOTIFIER"),
+		Use: "test CHANNEL", Short: "Send a test message to an alert channel", Example: "  talos-manager alert-channel test ops", Args: expectArgs("CHANNEL"),
 		ValidArgsFunction: p.completeArgs(notifierNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			n, err := c.TestNotifier(ctx, args[0])
@@ -124,7 +124,7 @@ func (p *program) notifierTest() *cobra.Command {
 }
 
 var notifierRemove = removeCommand{
-	Use:     "remove NOTIFIER",
+	Use:     "remove CHANNEL",
 	Short:   "Remove an alert channel",
 	Example: "  talos-manager alert-channel remove ops",
 	Names:   notifierNames,

@@ -17,9 +17,9 @@ import (
 )
 
 func (p *program) operationCommand() *cobra.Command {
-	return p.newGroupCommand("operation", "Operations, such as installs: follow, answer, retry, cancel",
-		`Operations, such as installs. Name one by its id, by the first or last six or more characters of it, or by its server or cluster. A
-server or cluster means its unfinished operation, or else its newest.`,
+	return p.newGroupCommand("operation", "Follow, approve, retry and cancel operations",
+		`Manage operations, such as installs and upgrades. Specify one by its ID, by the ID's first or last six or
+more characters, or by its server or cluster, which selects the active operation or else the newest.`,
 		p.operationList(), p.operationShow(), p.operationLogs(), p.operationCancel(), p.operationRetry(),
 		p.operationSkip(), p.operationApprove(), p.operationReject())
 }
@@ -34,6 +34,7 @@ func (p *program) operationList() *cobra.Command {
 			if f.Before, err = p.resolveOperation(ctx, c, f.Before); err != nil {
 				return err
 			}
+			f.States = filterValues(f.States, releasedOperationStates)
 			list := func(ctx context.Context) (client.List[client.Operation], error) { return c.Operations(ctx, f) }
 			l, v, err := listOrGet(ctx, p, ids, list, c.Operation)
 			if err != nil {
@@ -50,13 +51,13 @@ func (p *program) operationList() *cobra.Command {
 		}),
 	}
 	fs := cmd.Flags()
-	fs.StringSliceVar(&f.States, "state", nil, "only in these states: pending, running, waiting, asking, succeeded, failed, cancelled; active is all that still run")
-	fs.StringVar(&f.Server, "server", "", "only operations of this server")
-	fs.StringVar(&f.Cluster, "cluster", "", "only operations of this cluster")
-	fs.StringVar(&f.Kind, "kind", "", "only operations of this kind: "+strings.Join(verb.Kinds(), ", "))
-	fs.IntVar(&f.Limit, "limit", 30, "maximum number")
-	fs.StringVar(&f.Before, "before", "", "only entries before this id")
-	completeFlagValues(cmd, "state", "active", "pending", "running", "waiting", "asking", "succeeded", "failed", "cancelled")
+	fs.StringSliceVar(&f.States, "state", nil, "filter by state: pending, running, waiting, needs-input, succeeded, failed, cancelled, or active for all unfinished")
+	fs.StringVar(&f.Server, "server", "", "filter by server")
+	fs.StringVar(&f.Cluster, "cluster", "", "filter by cluster")
+	fs.StringVar(&f.Kind, "kind", "", "filter by kind: "+strings.Join(verb.Kinds(), ", "))
+	fs.IntVar(&f.Limit, "limit", 30, "maximum number of operations")
+	fs.StringVar(&f.Before, "before", "", "only operations before this ID")
+	completeFlagValues(cmd, "state", "active", "pending", "running", "waiting", "needs-input", "succeeded", "failed", "cancelled")
 	completeFlagValues(cmd, "kind", verb.Kinds()...)
 	p.markServerFlag(cmd, "server", anyServer)
 	p.completeFlag(cmd, "cluster", clusterNames)
@@ -76,7 +77,8 @@ func (p *program) showOperations(l client.List[client.Operation], v any) error {
 			if t.Width > 0 && t.Width < wholeIDWidth {
 				id = shortID(id)
 			}
-			t.Row(id, o.Kind, o.Subject(), o.State, o.Step, o.Actor, t.Age(o.CreatedAt), operationDetail(o))
+			state, step := t.Label(o.State, stateLabel(o.State)), t.Label(o.Step, verb.StepTitle(o.Step))
+			t.Row(id, o.Kind, o.Subject(), state, step, o.Actor, t.Age(o.CreatedAt), operationDetail(o))
 			t.Name(o.ID)
 		}
 	})
@@ -126,31 +128,31 @@ func writeOperationDetails(t *term.Table, o client.Operation, similarCount int) 
 	t.Field("cluster", term.RefName(o.Cluster))
 	t.Field("part of", o.Parent)
 	t.Field("started by", o.Actor)
-	t.Field("state", o.State)
+	t.Field("state", stateLabel(o.State))
 
 	if o.State == client.Waiting {
-		t.Field("waits for", o.WaitingFor)
+		t.Field("waiting for", o.WaitingFor)
 		if wait := o.WaitUntil.Sub(t.Now); wait > time.Minute {
-			t.Field("checks again in", term.FormatDuration(wait))
+			t.Field("next check in", term.FormatDuration(wait))
 		}
 	}
 
-	t.Block("question", term.WrapText(o.Question, term.MaxTextWidth-2))
+	t.Block("prompt", term.WrapText(o.Question, term.MaxTextWidth-2))
 	if o.State == client.Asking {
 		t.Field("answer with", "talos-manager operation approve "+o.ID+" --answer …")
 		if similarCount > 0 && o.Asked != nil && o.Asked.Shared != "" {
-			t.Field(fmt.Sprintf("and %d like it", similarCount), "talos-manager operation approve "+o.ID+" --similar --answer "+o.Asked.Shared)
+			t.Field(fmt.Sprintf("and %d similar", similarCount), "talos-manager operation approve "+o.ID+" --similar --answer "+o.Asked.Shared)
 		}
 	}
 
 	t.Field("progress", formatProgress(o))
 	if o.Skippable != "" {
-		t.Block("without this step", term.WrapText(o.Skippable, term.MaxTextWidth-2))
-		t.Field("skip it with", skipCommand(o))
+		t.Block("if skipped", term.WrapText(o.Skippable, term.MaxTextWidth-2))
+		t.Field("skip with", skipCommand(o))
 	}
 
 	if o.Cause != nil && o.State == client.Failed {
-		t.Field("stopped because", o.Cause.Title)
+		t.Field("cause", o.Cause.Title)
 	}
 	t.Field("outcome", o.Outcome)
 	t.Block("error", term.WrapText(o.Error, term.MaxTextWidth-2))
@@ -160,14 +162,14 @@ func writeOperationDetails(t *term.Table, o client.Operation, similarCount int) 
 		t.Field("continue with", w.Command)
 	}
 	if o.State == client.Failed || o.State == client.Cancelled {
-		t.Field("retry it with", "talos-manager operation retry "+o.ID)
+		t.Field("retry with", "talos-manager operation retry "+o.ID)
 		if similarCount > 0 {
-			t.Field(fmt.Sprintf("and %d like it", similarCount), "talos-manager operation retry "+o.ID+" --similar")
+			t.Field(fmt.Sprintf("and %d similar", similarCount), "talos-manager operation retry "+o.ID+" --similar")
 		}
 	}
 
-	t.Field("began", t.Ago(o.CreatedAt))
-	t.Field("ended", t.Ago(o.FinishedAt))
+	t.Field("started", t.Ago(o.CreatedAt))
+	t.Field("finished", t.Ago(o.FinishedAt))
 	if len(o.Nodes) > 0 {
 		fmt.Fprintln(t)
 		writeRolloutTable(t, o.Nodes)
@@ -175,12 +177,12 @@ func writeOperationDetails(t *term.Table, o client.Operation, similarCount int) 
 	for i, s := range o.Steps {
 		if i == 0 {
 			fmt.Fprintln(t)
-			t.Row("STEP", "STATE", "TOOK", "ATTEMPTS", "ERROR")
+			t.Row("STEP", "STATE", "DURATION", "ATTEMPTS", "ERROR")
 		}
 		if s.Skipped {
 			s.State = client.Skipped
 		}
-		t.Row(s.Name, s.State, formatStepDuration(s, t.Now), formatAttempts(s.Attempts), s.Error)
+		t.Row(verb.StepTitle(s.Name), stateLabel(s.State), formatStepDuration(s, t.Now), formatAttempts(s.Attempts), s.Error)
 	}
 }
 
@@ -241,8 +243,8 @@ func formatAttempts(n int) string {
 func (p *program) operationLogs() *cobra.Command {
 	var follow bool
 	cmd := &cobra.Command{
-		Use: "logs OPERATION", Aliases: []string{"log"}, Short: "Print the log of an operation",
-		Long:    "Print the log of an operation. --follow continues until the operation is over, even if the manager restarts. If it needs a\nperson, the command asks; without a terminal, it exits with 11. With -o json it prints one line of JSON for each line of the log.",
+		Use: "logs OPERATION", Aliases: []string{"log"}, Short: "Print an operation's log",
+		Long:    "Print an operation's log. --follow streams it until the operation finishes, even across manager restarts. If input is needed,\nthe command prompts, or exits with 11 without a terminal. -o json prints JSON lines.",
 		Example: "  talos-manager operation logs ID --follow", Args: expectArgs("OPERATION"),
 		ValidArgsFunction: p.completeArgs(operationIDs(), false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -261,13 +263,13 @@ func (p *program) operationLogs() *cobra.Command {
 			})
 		}),
 	}
-	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "continue until the operation is over")
+	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "stream until the operation finishes")
 
 	return cmd
 }
 
 func formatLogLine(l client.LogLine, now time.Time) string {
-	return term.FormatLocalTime(l.At, now, time.DateTime) + "  " + cmp.Or(l.Step, "-") + ": " + progress.LevelPrefix(l.Level) + strings.ReplaceAll(strings.TrimRight(term.StripControlChars(l.Text), "\n"), "\n", "\n  ")
+	return term.FormatLocalTime(l.At, now, time.DateTime) + "  " + cmp.Or(verb.StepTitle(l.Step), "-") + ": " + progress.LevelPrefix(l.Level) + strings.ReplaceAll(strings.TrimRight(term.StripControlChars(l.Text), "\n"), "\n", "\n  ")
 }
 
 // followOperationLog prints log lines to stdout as they arrive. Questions and the result go to stderr.
@@ -312,7 +314,7 @@ func (p *program) followOperationLog(ctx context.Context, c *client.Client, id s
 
 func (p *program) operationCancel() *cobra.Command {
 	return &cobra.Command{
-		Use: "cancel OPERATION", Short: "Stop an operation; nothing is undone", Example: "  talos-manager operation cancel ID", Args: expectArgs("OPERATION"),
+		Use: "cancel OPERATION", Short: "Cancel an operation; nothing is rolled back", Example: "  talos-manager operation cancel ID", Args: expectArgs("OPERATION"),
 		ValidArgsFunction: p.completeArgs(operationIDs("active"), false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			o, err := c.CancelOperation(ctx, args[0])
@@ -328,19 +330,22 @@ func (p *program) operationSkip() *cobra.Command {
 	w := waitFlags{single: true}
 	var step string
 	cmd := &cobra.Command{
-		Use: "skip OPERATION", Short: "Skip the step at which an operation waits or failed",
-		Long: "Continue an operation without the step at which it waits or failed. You can skip only steps that protect nothing and that no later\n" +
-			"step needs. talos-manager operation show says what is then not done.",
+		Use: "skip OPERATION", Short: "Skip a waiting or failed step",
+		Long: "Skip a waiting or failed step, and continue the operation. Safety checks, and steps that later steps depend on,\n" +
+			"cannot be skipped. \"operation show\" explains the effect of skipping.",
 		Example: "  talos-manager operation skip ID --step 'label the node'", Args: expectArgs("OPERATION"),
 		ValidArgsFunction: p.completeArgs(skippableOperationIDs, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if step == "" {
 				return p.missingStepError(ctx, c, args[0])
 			}
+			if o, err := c.Operation(ctx, args[0]); err == nil && step == verb.StepTitle(o.Step) { // SkipStep reports errors
+				step = o.Step
+			}
 			return p.continueOperation(ctx, c, args[0], w, func(ctx context.Context, id string) (client.Operation, error) { return c.SkipStep(ctx, id, step) })
 		}),
 	}
-	cmd.Flags().StringVar(&step, "step", "", "step to skip; it must be the current step of the operation")
+	cmd.Flags().StringVar(&step, "step", "", "name or title of the step to skip; it must be the current step")
 	p.completeFromOperation(cmd, "step", skippableStep)
 	w.addFlags(cmd)
 	return cmd
@@ -354,13 +359,13 @@ func (p *program) missingStepError(ctx context.Context, c *client.Client, id str
 		return err
 	}
 	if o.Skippable == "" {
-		return &term.UsageError{Text: fmt.Sprintf("operation skip: --step is missing; the operation is %s at %q, which cannot be skipped now", o.State, o.Step), Hint: "talos-manager operation show " + id}
+		return &term.UsageError{Text: fmt.Sprintf("operation skip: --step is missing; the operation is at %q, which cannot be skipped now", verb.StepTitle(o.Step)), Hint: "talos-manager operation show " + id}
 	}
-	return &term.UsageError{Text: fmt.Sprintf("operation skip: --step is missing; without %q: %s", o.Step, o.Skippable), Hint: skipCommand(o)}
+	return &term.UsageError{Text: fmt.Sprintf("operation skip: --step is missing; without %q: %s", verb.StepTitle(o.Step), o.Skippable), Hint: skipCommand(o)}
 }
 
 func skipCommand(o client.Operation) string {
-	return "talos-manager operation skip " + o.ID + " --step '" + o.Step + "'"
+	return "talos-manager operation skip " + o.ID + " --step " + term.QuoteForShell(verb.StepTitle(o.Step))
 }
 
 // promptForAnswer shows an operation's question and reads the answer. It fails without a terminal.
@@ -370,13 +375,13 @@ func (p *program) promptForAnswer(ctx context.Context, c *client.Client, id stri
 		return "", err
 	}
 	if o.State != client.Asking {
-		return "", &client.Error{Kind: client.Conflict, Message: "operation " + id + " asks nothing: it is " + o.State}
+		return "", &client.Error{Kind: client.Conflict, Message: "operation " + id + " does not need input: it is " + o.State}
 	}
 	if o.Approval != nil && o.Approval.Own {
-		return "", &client.Error{Kind: client.Refused, Message: o.Approval.Requester + " asked for this, and is the same person as you: a second one has to say yes", Hint: progress.ApprovalHint(id)}
+		return "", &client.Error{Kind: client.Refused, Message: o.Approval.Requester + " requested this and is the same user as you: another user must approve it", Hint: progress.ApprovalHint(id)}
 	}
 	if !p.IsInteractive() {
-		return "", &term.UsageError{Text: "operation approve: --answer is missing; the question is: " + o.Question, Hint: "talos-manager operation approve " + id + " --answer …"}
+		return "", &term.UsageError{Text: "operation approve: --answer is missing; the prompt is: " + o.Question, Hint: "talos-manager operation approve " + id + " --answer …"}
 	}
 
 	text := o.Question
@@ -390,5 +395,5 @@ func (p *program) promptForAnswer(ctx context.Context, c *client.Client, id stri
 	if waits, err := progress.StillWaits(ctx, c, o); err != nil || waits {
 		return answer, err
 	}
-	return "", &client.Error{Kind: client.Conflict, Message: "somebody else has answered that question meanwhile: nothing was done"}
+	return "", &client.Error{Kind: client.Conflict, Message: "someone else has already answered this prompt: nothing was done"}
 }

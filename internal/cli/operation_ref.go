@@ -48,7 +48,7 @@ func (p *program) resolveOperation(ctx context.Context, c *client.Client, ref st
 		return found[0].ID, nil
 	}
 	choices := lists.Map(found, func(o client.Operation) string { return fmt.Sprintf("%s (%s)", o.ID, describeOperation(o)) })
-	return "", fleet.Errorf(fleet.Conflict, "%q means %d operations", ref, len(found)).WithHint("give the id of one: %s", fleet.JoinTruncated(choices, 5))
+	return "", fleet.Errorf(fleet.Conflict, "%q matches %d operations", ref, len(found)).WithHint("specify one by ID: %s", fleet.JoinTruncated(choices, 5))
 }
 
 func operationsWithShortID(ctx context.Context, c *client.Client, short string) ([]client.Operation, error) {
@@ -88,7 +88,7 @@ func (p *program) currentOperationsOf(ctx context.Context, c *client.Client, nam
 		found = append(found, current...)
 	}
 	if exists && len(found) == 0 {
-		return nil, fleet.Errorf(fleet.NotFound, "%s has had no operation", name)
+		return nil, fleet.Errorf(fleet.NotFound, "%s has no operations", name)
 	}
 	return found, nil
 }

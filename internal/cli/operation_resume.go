@@ -20,9 +20,9 @@ func (p *program) operationRetry() *cobra.Command {
 	var w waitFlags
 	var alike bool
 	cmd := &cobra.Command{
-		Use: "retry OPERATION...", Short: "Continue failed or cancelled operations",
-		Long: `Continue failed or cancelled operations. Steps that are safe to repeat may run again. --similar also continues all others that stopped for the
-same reason. If one is refused, the others continue. No operation starts twice.`,
+		Use: "retry OPERATION...", Short: "Retry failed or cancelled operations",
+		Long: `Resume failed or cancelled operations. Steps that are safe to repeat may run again. --similar also retries
+all others that failed for the same reason. If one is refused, the rest continue. No operation starts twice.`,
 		Example: "  talos-manager operation retry ID --wait\n  talos-manager operation retry ID --similar", Args: expectArgs("OPERATION..."),
 		ValidArgsFunction: p.completeArgs(operationIDs(client.Failed, client.Cancelled), true),
 	}
@@ -39,7 +39,7 @@ same reason. If one is refused, the others continue. No operation starts twice.`
 		})
 	})
 	addStructFlags(cmd, client.RetryChange{})
-	cmd.Flags().BoolVar(&alike, "similar", false, "also all others that stopped for the same reason")
+	cmd.Flags().BoolVar(&alike, "similar", false, "also retry operations that failed for the same reason")
 	w.addFlags(cmd)
 
 	return cmd
@@ -50,21 +50,21 @@ func (p *program) operationApprove() *cobra.Command {
 	var alike, alone bool
 	var answer, reason string
 	cmd := &cobra.Command{
-		Use: "approve OPERATION...", Short: "Answer the questions of operations",
-		Long: `Answer the question of an operation. Without --answer, the command shows the question and asks for the answer.
+		Use: "approve OPERATION...", Short: "Approve operations, or answer their prompts",
+		Long: `Approve an operation, or provide the input that it needs. Without --answer, the command prompts you.
 
-Two answers work for several operations, because no data is lost: "smallest" installs each server on its smallest disk, if that
-is blank; "hide" hides old systems on other disks. To delete data, give the serial number of its disk.
+Two answers lose no data, so they work for several operations: "smallest" installs each server on its smallest disk, if
+that is blank; "hide" hides old systems on other disks. To erase a disk, answer with its serial number.
 
-If an operation waits for a second person, the one who started it cannot answer, not with a token either. Who is alone goes on
-with --break-glass and --reason: all others are told at once.`,
+You cannot approve your own request, even with a token. If no approver is available, override the approval with
+--break-glass and --reason. All other users are notified immediately.`,
 		Example: "  talos-manager operation approve ID\n  talos-manager operation approve ID --answer S64GNX0T\n  talos-manager operation approve ID --similar --answer smallest\n" +
-			"  talos-manager operation approve ID --break-glass --reason 'the disk is failing, Ben does not answer'",
+			"  talos-manager operation approve ID --break-glass --reason 'the disk is failing, Ben is unreachable'",
 		Args: expectArgs("OPERATION..."), ValidArgsFunction: p.completeArgs(operationIDs(client.Asking), true),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			switch {
 			case alone && (alike || answer != ""), !alone && reason != "":
-				return &term.UsageError{Text: "operation approve: --break-glass goes with --reason, and with neither --answer nor --similar", Hint: "leave out the others"}
+				return &term.UsageError{Text: "operation approve: --break-glass and --reason must be used together, without --answer or --similar", Hint: "pass only --break-glass and --reason, or neither"}
 			case alone:
 				return p.continueAlone(ctx, c, args, reason, w)
 			case len(args) > 1 || alike:
@@ -87,11 +87,11 @@ with --break-glass and --reason: all others are told at once.`,
 			})
 		}),
 	}
-	cmd.Flags().StringVar(&answer, "answer", "", "the answer; the question says which ones are possible")
+	cmd.Flags().StringVar(&answer, "answer", "", "the answer; the prompt lists the valid ones")
 	p.completeFromOperation(cmd, "answer", acceptedAnswers)
-	cmd.Flags().BoolVar(&alike, "similar", false, "also all others with the same question")
-	cmd.Flags().BoolVar(&alone, "break-glass", false, "go on without the second person; needs --reason")
-	cmd.Flags().StringVar(&reason, "reason", "", "with --break-glass: why it cannot wait; all others read it")
+	cmd.Flags().BoolVar(&alike, "similar", false, "also answer operations with the same prompt")
+	cmd.Flags().BoolVar(&alone, "break-glass", false, "override the approval; requires --reason")
+	cmd.Flags().StringVar(&reason, "reason", "", "with --break-glass: why it cannot wait; visible to all other users")
 	w.addFlags(cmd)
 	return cmd
 }
@@ -104,10 +104,10 @@ func (p *program) missingAnswerError(ctx context.Context, c *client.Client, id s
 	}
 	u := &term.UsageError{Text: "operation approve: --answer is missing", Hint: "talos-manager operation show " + id}
 	if o.Asked != nil && o.Asked.Shared != "" {
-		u.Text += fmt.Sprintf("; %q answers the question without a loss: %s", o.Asked.Shared, o.Question)
+		u.Text += fmt.Sprintf("; %q answers this prompt without data loss: %s", o.Asked.Shared, o.Question)
 		u.Hint = p.commandLineWith("--answer", o.Asked.Shared)
 	} else if o.State == client.Asking {
-		u.Text += "; answer this question alone: " + o.Question
+		u.Text += "; answer this prompt individually: " + o.Question
 	}
 	return u
 }

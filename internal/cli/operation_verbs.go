@@ -56,9 +56,9 @@ func (p *program) newVerbCommand(v verb.Verb) *cobra.Command {
 		}
 	}
 
-	about := v.Short + ".\n\n" + strings.Join(v.Does, " ") + "\n\nWhat is lost: " + v.Loses
+	about := v.Short + ".\n\n" + strings.Join(v.Does, " ") + "\n\nImpact: " + v.Loses
 	if v.NeedsConfirmation() {
-		about += "\n\nIt asks you to type the name before it begins. Scripts add --yes."
+		about += "\n\nType the name to confirm, or pass --yes."
 	}
 	path := fleet.CommandLine(v.Command(), "")
 	example = "  talos-manager " + path + " " + example
@@ -89,7 +89,7 @@ func (p *program) newVerbCommand(v verb.Verb) *cobra.Command {
 
 	p.addOptionFlags(cmd, v)
 	if cmd.Flags().Lookup("yes") == nil { // scripts pass it to every operation
-		cmd.Flags().BoolP("yes", "y", false, "has no effect: this command does not ask")
+		cmd.Flags().BoolP("yes", "y", false, "no effect: this command needs no confirmation")
 	}
 	for _, o := range v.OptionList() {
 		switch use := serverUseOf(o); {
@@ -136,8 +136,8 @@ func (p *program) retryWhileBusy(ctx context.Context, w waitFlags, start func() 
 		return op, err
 	}
 
-	p.Notef("%v: waiting for its end", err)
-	canceled := wait.Until(ctx, "the other operation to end", time.Second, func(context.Context) (bool, error) {
+	p.Notef("%v: waiting for it to finish", err)
+	canceled := wait.Until(ctx, "the other operation to finish", time.Second, func(context.Context) (bool, error) {
 		op, err = start()
 		return !clierr.HasKind(err, client.Conflict) || w.timeout > 0 && time.Since(w.since) > w.timeout, nil
 	})
@@ -234,7 +234,7 @@ func (p *program) confirmEach(ctx context.Context, c *client.Client, target verb
 			continue
 		}
 		if !p.IsInteractive() {
-			return fleet.Errorf(fleet.Refused, "nobody is at a terminal to answer: %s", preview.Question).WithHint("add --yes if you want that")
+			return fleet.Errorf(fleet.Refused, "confirmation required, but there is no terminal: %s", preview.Question).WithHint("add --yes to confirm")
 		}
 		typed, err := p.Prompt(ctx, term.WrapText(strings.TrimSpace(preview.Question+" "+preview.Approval), term.MaxTextWidth)+"\nType its name to continue: ")
 		if err != nil {
@@ -269,14 +269,14 @@ func (p *program) showOperationPreviews(ctx context.Context, c *client.Client, v
 	err := p.show(l, func(t *term.Table) {
 		for _, preview := range l.Items {
 			t.Field(string(v.Target()), preview.Name)
-			t.Block("what it does", term.WrapText(strings.Join(preview.Does, "\n"), term.MaxTextWidth-2))
-			t.Block("what is lost", term.WrapText(preview.Takes, term.MaxTextWidth-2))
-			t.Block("it finds", term.WrapText(preview.Finds, term.MaxTextWidth-2))
-			t.Block("it asks", term.WrapText(preview.Question, term.MaxTextWidth-2))
+			t.Block("actions", term.WrapText(strings.Join(preview.Does, "\n"), term.MaxTextWidth-2))
+			t.Block("impact", term.WrapText(preview.Takes, term.MaxTextWidth-2))
+			t.Block("findings", term.WrapText(preview.Finds, term.MaxTextWidth-2))
+			t.Block("prompt", term.WrapText(preview.Question, term.MaxTextWidth-2))
 			t.Block("approval", term.WrapText(preview.Approval, term.MaxTextWidth-2))
 			for _, text := range preview.Texts {
-				t.Block(text.Name+", now", term.StripControlChars(text.Was))
-				t.Block(text.Name+", then", cmp.Or(term.StripControlChars(text.Is), "nothing is left of it"))
+				t.Block(text.Name+", before", term.StripControlChars(text.Was))
+				t.Block(text.Name+", after", cmp.Or(term.StripControlChars(text.Is), "(removed)"))
 			}
 			for _, q := range preview.Problems {
 				t.Block("refused", term.WrapText(strings.Trim(q.Text+". "+q.Hint, " ."), term.MaxTextWidth-2))

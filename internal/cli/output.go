@@ -55,7 +55,7 @@ func noteOlderRecords[T any](p *program, l client.List[T], limit int, id func(T)
 	last := id(l.Items[len(l.Items)-1])
 	more, err := next(last)
 	if len(more.Items) > 0 {
-		p.Notef("there are older ones: --before %s", last)
+		p.Notef("for older entries: --before %s", last)
 	}
 	return err
 }

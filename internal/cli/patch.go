@@ -15,7 +15,7 @@ func (p *program) readConfigText(name string) ([]byte, error) {
 	path := inputPath(name)
 	text, err := p.readInput(path)
 	if err != nil {
-		return nil, inputError(err, "", path, `name a file, or "-" for stdin`)
+		return nil, inputError(err, "", path, `specify a file, or "-" for stdin`)
 	}
 	return incoming.ExtractConfig(text), nil
 }
@@ -52,9 +52,9 @@ func (p *program) configPatch() *cobra.Command {
 	var patches []string
 	var output outputFlags
 	cmd := &cobra.Command{
-		Use: "patch FILE", Short: "Apply patches to a machine config, without a manager",
-		Long: `Apply patches to the machine config in a file, in their order, like talosctl machineconfig patch: strategic merge patches or
-JSON patches, in YAML or JSON. To check the result, use config validate.`,
+		Use: "patch FILE", Short: "Patch a machine config file, offline",
+		Long: `Apply patches to a machine config file in order, like talosctl machineconfig patch: strategic merge patches
+or JSON patches, in YAML or JSON. To check the result, use config validate.`,
 		Example: "  talos-manager config patch controlplane.yaml --patch @p.yaml --output out.yaml", Args: expectArgs("FILE"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			text, err := p.readConfigText(args[0])
@@ -76,7 +76,7 @@ JSON patches, in YAML or JSON. To check the result, use config validate.`,
 			return output.write(p, output.path, out)
 		},
 	}
-	cmd.Flags().StringArrayVarP(&patches, "patch", "p", nil, "patch: the text, @FILE, or - for stdin; can be given several times")
+	cmd.Flags().StringArrayVarP(&patches, "patch", "p", nil, "patch: the text, @FILE, or - for stdin (repeatable)")
 	cmd.Flags().StringVarP(&output.path, "output", "o", "-", `file to write to, "-" for stdout`)
 	must(cmd.MarkFlagFilename("output"))
 
@@ -87,8 +87,8 @@ func (p *program) configValidate() *cobra.Command {
 	var file, mode string
 	var strict bool
 	cmd := &cobra.Command{
-		Use: "validate --config FILE --mode metal", Short: "Check a machine config, without a manager",
-		Long:    "Check a machine config as talosctl validate does, by the rules of the newest Talos this program knows.",
+		Use: "validate --config FILE --mode metal", Short: "Validate a machine config, offline",
+		Long:    "Validate a machine config like talosctl validate, using the rules of the newest supported Talos version.",
 		Example: "  talos-manager config validate --config controlplane.yaml --mode metal --strict", Args: expectArgs(),
 		RunE: func(*cobra.Command, []string) error {
 			text, err := p.readConfigText(file)
@@ -106,7 +106,7 @@ func (p *program) configValidate() *cobra.Command {
 			return nil
 		},
 	}
-	cmd.Flags().StringVarP(&file, "config", "c", "", `file of the machine config, "-" for stdin`)
+	cmd.Flags().StringVarP(&file, "config", "c", "", `machine config file, "-" for stdin`)
 	cmd.Flags().StringVarP(&mode, "mode", "m", "metal", "platform: metal, cloud or container")
 	cmd.Flags().BoolVar(&strict, "strict", false, "treat warnings as errors")
 	must(cmd.MarkFlagRequired("config"))

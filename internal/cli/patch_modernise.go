@@ -12,7 +12,7 @@ import (
 )
 
 func (p *program) patchModernise() *cobra.Command {
-	cmd := p.newLayerCommand("migrate LAYER PATCH", "Update an old patch for a Talos version", "patch migrate cluster/prod sysctls --talos-version v1.14.1 --draft",
+	cmd := p.newLayerCommand("migrate LAYER PATCH", "Migrate a patch to a newer Talos version", "patch migrate cluster/prod sysctls --talos-version v1.14.1 --draft",
 		func(ctx context.Context, c *client.Client, l client.LayerRef, args []string) error {
 			request := requestFromFlags[client.PatchModernise](p.cmd)
 			result, err := c.ModernisePatch(ctx, l, args[0], request)
@@ -25,9 +25,9 @@ func (p *program) patchModernise() *cobra.Command {
 			return planRefusalError(&result.Plan)
 		})
 	cmd.Aliases = []string{"modernize"}
-	cmd.Long = `Update an old patch of a layer for a newer Talos version, in its place. A part that only control planes accept becomes a patch of
-its own. If the new patch could have another effect, you can save it only as a draft. Before an upgrade, also save it as a
-draft, and publish it after the upgrade.`
+	cmd.Long = `Migrate a layer's patch to a newer Talos version, in place. Settings that only control planes accept become
+a separate patch. If the result could have a different effect, it can only be saved as a draft. To prepare an upgrade,
+save it as a draft and publish it afterward.`
 	addDraftFlags(cmd)
 	addStructFlags(cmd, client.PatchModernise{}, "migrate")
 	p.completeFlag(cmd, "schematic", schematicNames)
@@ -61,7 +61,7 @@ func (p *program) showModernised(result client.ModernisedPatch, l client.LayerRe
 	p.printSchematicAdditions(needs, l, result.Schematics, request.Schematic, result.Schematic)
 
 	if result.Saved && len(result.Patches) == 0 {
-		p.Notef("nothing is left of the patch: it is removed")
+		p.Notef("the migrated patch is empty, so it is removed")
 	}
 	p.printSaveResult(result.Layer, l, needs, request.Draft)
 	return nil
@@ -82,13 +82,13 @@ func (p *program) printPatchRewrite(patch string, result client.ModernisedPatch)
 	}
 	switch result.Verdict {
 	case "equal":
-		p.Notef("proven: nodes do the same with it")
+		p.Notef("verified: the new patch is equivalent")
 	case "equal-on-older":
-		p.Notef("proven: nodes do with it what Talos %s did with the old one, which %s refuses", result.Against, result.TalosVersion)
+		p.Notef("verified: equivalent to the old patch on Talos %s; %s rejects the old patch", result.Against, result.TalosVersion)
 	case "unproven":
-		p.Notef("not proven: %s", term.StripControlChars(result.Problem))
+		p.Notef("not verified: %s", term.StripControlChars(result.Problem))
 	case "refused":
-		p.Notef("Talos %s would refuse it: %s", result.TalosVersion, term.StripControlChars(result.Problem))
+		p.Notef("Talos %s would reject it: %s", result.TalosVersion, term.StripControlChars(result.Problem))
 	}
 
 	for _, d := range result.Differences {

@@ -18,7 +18,9 @@ import (
 )
 
 func (p *program) personCommand() *cobra.Command {
-	return p.newGroupCommand("user", "People who log in, and their roles", "",
+	return p.newGroupCommand("user", "Manage users and roles (RBAC), such as read-only access",
+		`Manage users and their roles (RBAC). A role is global or limited to clusters: reader, operator or administrator.
+To give read-only access, run "user add NAME --role reader".`,
 		p.personAdd(), personList.build(p), personShow.build(p), p.personUpdate(), p.personReset(), p.personRemove(),
 		p.personDisableAdmin(), p.personEnableAdmin())
 }
@@ -30,11 +32,11 @@ func personNames(ctx context.Context, c *client.Client) ([]string, error) {
 
 func (p *program) personAdd() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "add NAME", Aliases: []string{"create"}, Short: "Add a person, and print their invitation",
-		Long:    "Add a person, and print a link with which they choose their password. It works once, within three days. NAME can be an e-mail address.",
+		Use: "add NAME", Aliases: []string{"create"}, Short: "Add a user, and print an invitation link",
+		Long:    "Add a user, and print a single-use link for setting a password. It expires in three days. NAME can be an email address.",
 		Example: "  talos-manager user add anna --role reader\n  talos-manager user add ben@example.com --role operator --cluster staging", Args: expectArgs("NAME"),
 	}
-	flags := p.addRoleFlags(cmd, "no role yet")
+	flags := p.addRoleFlags(cmd, "no role")
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 		roles, err := flags.bindings()
 		if err != nil {
@@ -54,13 +56,13 @@ func (p *program) showInvitation(c *client.Client, i client.Invitation) error {
 	if strings.HasPrefix(i.Link, "/") {
 		i.Link = strings.TrimSuffix(c.URL(), "/") + i.Link
 	}
-	p.Notef("send them this link; it works once, until %s:", i.ExpiresAt.Local().Format(term.LayoutWithZone))
+	p.Notef("send them this single-use link, valid until %s:", i.ExpiresAt.Local().Format(term.LayoutWithZone))
 	return p.show(i, func(t *term.Table) { fmt.Fprintln(t, i.Link) })
 }
 
 var personList = listCommand[client.Person]{
 	Use:     "list",
-	Short:   "List the people",
+	Short:   "List users",
 	Example: "  talos-manager user list",
 	List:    (*client.Client).People,
 	Write: func(t *term.Table, all []client.Person) {
@@ -72,8 +74,8 @@ var personList = listCommand[client.Person]{
 }
 
 var personShow = showCommand[client.Person]{
-	Use:     "show PERSON",
-	Short:   "Show a person's roles, login and tokens",
+	Use:     "show USER",
+	Short:   "Show a user's roles, login and tokens",
 	Example: "  talos-manager user show anna",
 	Names:   personNames,
 	Get:     (*client.Client).Person,
@@ -84,11 +86,11 @@ func writePerson(t *term.Table, person client.Person) {
 	t.Field("name", person.Name)
 	t.Field("roles", access.DescribeBindings(person.Roles))
 	if len(person.GroupRoles) > 0 {
-		t.Field("by groups", access.DescribeBindings(person.GroupRoles))
+		t.Field("group roles", access.DescribeBindings(person.GroupRoles))
 	}
 	t.Field("login", string(person.Login))
 	if person.Login == client.LoginInvited {
-		t.Field("link ends", formatTimeLeft(t, person.InvitedUntil))
+		t.Field("invitation expires", formatTimeLeft(t, person.InvitedUntil))
 	}
 	t.Field("last login", t.Ago(person.LoginAt))
 	t.Field("tokens", strings.Join(person.Tokens, ", "))
@@ -96,21 +98,21 @@ func writePerson(t *term.Table, person client.Person) {
 
 func (p *program) personUpdate() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "update PERSON", Short: "Give a person a role, or take one away",
-		Long: `Set a person's role everywhere, or with --cluster their role in some clusters. Their other roles stay, and all add up. The role
-"none" takes a role away. The change counts at once, also for their sessions and tokens.`,
+		Use: "update USER", Short: "Grant or revoke a user's role",
+		Long: `Set a user's role globally or, with --cluster, in specific clusters. Roles are additive, and other roles are
+kept. "none" revokes a role. Changes take effect immediately, including for sessions and tokens.`,
 		Example: "  talos-manager user update anna --role operator --cluster staging\n  talos-manager user update anna --role none --cluster staging",
-		Args:    expectArgs("PERSON"), ValidArgsFunction: p.completeArgs(personNames, false),
+		Args:    expectArgs("USER"), ValidArgsFunction: p.completeArgs(personNames, false),
 	}
 	flags := p.addRoleFlags(cmd, "")
-	cmd.Flags().Lookup("role").Usage = "reader, operator, administrator or none"
+	cmd.Flags().Lookup("role").Usage = "reader (read-only), operator, administrator or none"
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 		roles, err := flags.bindings()
 		if err != nil {
 			return err
 		}
 		if roles == nil {
-			return &term.UsageError{Text: "user update: which role?", Hint: "write --role reader, --role operator, --role administrator or --role none"}
+			return &term.UsageError{Text: "user update: --role is missing", Hint: "use --role reader, --role operator, --role administrator or --role none"}
 		}
 		person, err := c.UpdatePerson(ctx, args[0], client.PersonUpdate{Roles: roles})
 		if err != nil {
@@ -124,10 +126,10 @@ func (p *program) personUpdate() *cobra.Command {
 func (p *program) personReset() *cobra.Command {
 	var reset client.PersonReset
 	cmd := &cobra.Command{
-		Use: "reset PERSON", Short: "Delete a person's password, and print a new invitation",
-		Long:    "Delete a person's password, log them out, and print a link with which they choose a new one. Their tokens for programs stay.",
+		Use: "reset USER", Short: "Reset a user's password, and print a new invitation link",
+		Long:    "Delete a user's password, log them out, and print a link for setting a new one. Their API tokens remain valid.",
 		Example: "  talos-manager user reset anna\n  talos-manager user reset anna --2fa",
-		Args:    expectArgs("PERSON"), ValidArgsFunction: p.completeArgs(personNames, false),
+		Args:    expectArgs("USER"), ValidArgsFunction: p.completeArgs(personNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			i, err := c.ResetPerson(ctx, args[0], reset)
 			if err != nil {
@@ -140,21 +142,21 @@ func (p *program) personReset() *cobra.Command {
 			return p.showInvitation(c, i)
 		}),
 	}
-	cmd.Flags().BoolVar(&reset.SecondFactor, "2fa", false, "also delete the second factor and the recovery codes")
+	cmd.Flags().BoolVar(&reset.SecondFactor, "2fa", false, "also reset two-factor authentication (2FA) and recovery codes")
 	return cmd
 }
 
 func (p *program) personRemove() *cobra.Command {
 	var confirmed bool
 	cmd := &cobra.Command{
-		Use: "remove PERSON", Aliases: []string{"rm", "delete"}, Short: "Remove a person, with their sessions and tokens",
-		Example: "  talos-manager user remove anna", Args: expectArgs("PERSON"), ValidArgsFunction: p.completeArgs(personNames, false),
+		Use: "remove USER", Aliases: []string{"rm", "delete"}, Short: "Remove a user, and revoke their sessions and tokens",
+		Example: "  talos-manager user remove anna", Args: expectArgs("USER"), ValidArgsFunction: p.completeArgs(personNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			person, err := c.Person(ctx, args[0])
 			if err != nil {
 				return err
 			}
-			loss := "person " + person.Name
+			loss := "user " + person.Name
 			if len(person.Tokens) > 0 {
 				loss += " with the tokens " + strings.Join(person.Tokens, ", ")
 			}
@@ -168,7 +170,7 @@ func (p *program) personRemove() *cobra.Command {
 			}
 			if err := p.show(removed, func(t *term.Table) {
 				t.Field("removed", removed.Name)
-				t.Field("ended tokens", cmp.Or(strings.Join(removed.Tokens, ", "), "none"))
+				t.Field("revoked tokens", cmp.Or(strings.Join(removed.Tokens, ", "), "none"))
 			}); err != nil {
 				return err
 			}
@@ -176,21 +178,22 @@ func (p *program) personRemove() *cobra.Command {
 			return nil
 		}),
 	}
-	cmd.Flags().BoolVarP(&confirmed, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(&confirmed, "yes", "y", false, "skip the confirmation prompt")
 	return cmd
 }
 
 func (p *program) personDisableAdmin() *cobra.Command {
 	return &cobra.Command{
-		Use: "disable-admin", Short: "Switch off admin and the manager's own password",
-		Long: `Switch off the first administrator: its password, sessions and login links. Its tokens keep working. Another administrator with
-secrets everywhere must have logged in before. Only "user enable-admin", on the manager's host, undoes this.`,
+		Use: "disable-admin", Short: "Disable the built-in admin user and its password",
+		Long: `Disable the built-in admin's password, sessions and login links. Its tokens keep working. Another global
+administrator with permission to read secrets must have logged in first. To undo this, run "user enable-admin" on the
+manager's host.`,
 		Example: "  talos-manager user disable-admin", Args: expectArgs(),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			if err := c.DisableAdmin(ctx); err != nil {
 				return err
 			}
-			p.Notef("admin is switched off; its tokens keep working")
+			p.Notef("admin is disabled; its tokens keep working")
 			return nil
 		}),
 	}
@@ -199,9 +202,9 @@ secrets everywhere must have logged in before. Only "user enable-admin", on the 
 func (p *program) personEnableAdmin() *cobra.Command {
 	var config string
 	cmd := &cobra.Command{
-		Use: "enable-admin", Short: "Switch admin on again, from the manager's host",
-		Long: `Switch the first administrator on again. This is the way back in when nobody can log in. It needs no login, because it writes to the
-database: run it where the manager runs, with the same settings. The manager can keep running.`,
+		Use: "enable-admin", Short: "Re-enable the built-in admin, from the manager's host",
+		Long: `Re-enable the built-in admin, to recover from a lockout. This writes directly to the database and needs no
+login: run it on the manager's host, with the same settings. The manager can keep running.`,
 		Example: "  talos-manager user enable-admin --data-dir /var/lib/talos-manager\n  kubectl exec deploy/talos-manager -- /talos-manager user enable-admin",
 		Args:    expectArgs(),
 	}
@@ -219,11 +222,11 @@ database: run it where the manager runs, with the same settings. The manager can
 			return err
 		}
 		if wasOff {
-			p.Notef("admin is switched on")
+			p.Notef("admin is enabled")
 		} else {
-			p.Notef("admin was not switched off")
+			p.Notef("admin is already enabled")
 		}
-		p.Notef("its password is BASIC_AUTH_PASSWORD, or in the data folder's file \"password\"")
+		p.Notef("its password is BASIC_AUTH_PASSWORD, or in the file \"password\" in the data directory")
 		return nil
 	}
 	return cmd

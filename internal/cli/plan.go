@@ -20,14 +20,15 @@ func (p *program) planCommand() *cobra.Command {
 	var publish []string
 	var files fleetInput
 	cmd := &cobra.Command{
-		Use: "plan [SERVER...]", Short: "Show what would change in machine configs, or what files would change",
-		Long: `Show what would change in the machine config of each server, and whether a node must reboot for it. Nothing changes. If a
-save would be refused, the exit code is that of the save.
+		Use: "plan [SERVER...]", Short: "Show config drift, or preview files and drafts",
+		Long: `Show how each server's machine config would change, and whether that requires a reboot. Nothing is changed.
+If saving would be refused, the command exits with the same code.
 
---running compares the settings with what the nodes run, also their schematics and extensions. --publish shows what the draft of a layer would change. The
-commands that change layers and assignments do the same with --dry-run.
+--running shows config drift between the saved and running configs, including schematics and extensions. To fix config
+drift, use "cluster apply"; to keep it, "server accept". --publish previews a layer's draft. Commands that change layers
+and assignments show the same preview with --dry-run.
 
--f shows what apply -f would do: the records that change, and what running nodes would do about it.`,
+-f previews apply -f: the records that change, and the effect on running nodes.`,
 		Example: "  talos-manager plan --running\n  talos-manager plan worker-1 --publish cluster/prod\n  talos-manager plan -f fleet --exit-code", Args: files.checkArgs,
 		ValidArgsFunction: p.completeArgs(serverNames, true),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -35,16 +36,16 @@ commands that change layers and assignments do the same with --dry-run.
 			case len(files.paths) > 0:
 				return p.planFiles(ctx, c, files, exitCode)
 			case files.request.Prune || files.request.NextInstall:
-				return &term.UsageError{Text: "plan: --prune and --next-install need -f", Hint: "add -f FOLDER"}
+				return &term.UsageError{Text: "plan: --prune and --next-install need -f", Hint: "add -f DIR"}
 			case !running && len(publish) == 0:
-				return &term.UsageError{Text: "plan: --running or --publish is missing", Hint: "plan --running, or plan --publish config/NAME, or plan -f FOLDER"}
+				return &term.UsageError{Text: "plan: --running or --publish is missing", Hint: "plan --running, or plan --publish config/NAME, or plan -f DIR"}
 			}
 			return p.planConfigs(ctx, c, client.PlanRequest{Servers: args, Running: running}, publish, exitCode)
 		}),
 	}
-	cmd.Flags().BoolVar(&exitCode, "exit-code", false, "exit with 5 if something differs")
-	cmd.Flags().BoolVar(&running, "running", false, "compare the settings with what the nodes run")
-	cmd.Flags().StringArrayVar(&publish, "publish", nil, "show what the draft of this layer would change")
+	cmd.Flags().BoolVar(&exitCode, "exit-code", false, "exit with 5 if there are differences")
+	cmd.Flags().BoolVar(&running, "running", false, "show config drift: compare saved and running configs")
+	cmd.Flags().StringArrayVar(&publish, "publish", nil, "preview this layer's draft")
 	p.markServerFlag(cmd, "publish", layerOwner)
 	files.addFlags(cmd)
 	cmd.MarkFlagsMutuallyExclusive("file", "running")
@@ -88,7 +89,7 @@ func planDifferenceError(plan client.Plan, running bool) error {
 
 	switch {
 	case len(names) > 0 && running:
-		return fleet.Errorf(fleet.Conflict, "these nodes differ from their settings: %s", strings.Join(names, ", ")).
+		return fleet.Errorf(fleet.Conflict, "these nodes have config drift: %s", strings.Join(names, ", ")).
 			WithHint("%s", fleet.Command("server apply", strings.Join(names, " ")))
 	case len(plan.Upgrades) > 0 && running:
 		return fleet.Errorf(fleet.Conflict, "%s", plan.Upgrades[0].Text).WithHint("%s", plan.Upgrades[0].Command)
@@ -97,7 +98,7 @@ func planDifferenceError(plan client.Plan, running bool) error {
 	case len(broken) > 0:
 		return fleet.Errorf(fleet.Invalid, "the machine configs of these servers cannot be rendered: %s", strings.Join(broken, ", "))
 	case len(unreachable) > 0:
-		return fleet.Errorf(fleet.Unavailable, "these nodes did not return their running config: %s", strings.Join(unreachable, ", ")).WithHint("look at the clusters: %s", fleet.Command("cluster list", ""))
+		return fleet.Errorf(fleet.Unavailable, "these nodes did not return their running config: %s", strings.Join(unreachable, ", ")).WithHint("check the clusters: %s", fleet.Command("cluster list", ""))
 	}
 	return nil
 }
@@ -106,7 +107,7 @@ func planDifferenceError(plan client.Plan, running bool) error {
 func (p *program) runPlan(ctx context.Context, c *client.Client, r client.PlanRequest, draft bool) error {
 	plan, err := p.fetchAndShowPlan(ctx, c, r)
 	if draft && len(plan.Broken) > 0 && clierr.HasKind(err, client.Invalid) {
-		p.Notef("that holds for publishing it: the draft itself would be saved")
+		p.Notef("this applies to publishing: the draft itself would be saved")
 		return nil
 	}
 	return err
@@ -149,7 +150,7 @@ func (p *program) printPlanDetails(plan client.Plan) {
 		if i > 0 {
 			fmt.Fprintln(p.Out)
 		}
-		fmt.Fprintf(p.Out, "%s%s:\n", summarizePlanServers(g.Servers), map[string]string{"running": ", from what they run", "nothing": ", which have no config yet"}[g.From])
+		fmt.Fprintf(p.Out, "%s%s:\n", summarizePlanServers(g.Servers), map[string]string{"running": ", compared with the running config", "nothing": ", which have no config yet"}[g.From])
 		for line := range strings.Lines(g.Text) {
 			fmt.Fprint(p.Out, "  "+term.StripControlChars(line))
 		}
@@ -176,7 +177,7 @@ func (p *program) printPlanDetails(plan client.Plan) {
 
 	p.printConfigWarnings(plan.Warnings)
 	for _, b := range plan.Silent {
-		p.Notef("%s did not answer: %s", strings.Join(b.Servers, ", "), term.StripControlChars(b.Reason))
+		p.Notef("%s did not respond: %s", strings.Join(b.Servers, ", "), term.StripControlChars(b.Reason))
 	}
 }
 
@@ -214,7 +215,7 @@ func formatPlanSummary(plan client.Plan, saved bool) string {
 		silent = append(silent, b.Servers...)
 	}
 	unchanged := slices.DeleteFunc(slices.Clone(plan.Unchanged), func(s client.PlanServer) bool { return slices.Contains(silent, s.Name) })
-	text += fmt.Sprintf("; %d do not change", len(unchanged))
+	text += fmt.Sprintf("; %d unchanged", len(unchanged))
 	if len(silent) > 0 {
 		text += fmt.Sprintf("; %d not compared", len(silent))
 	}

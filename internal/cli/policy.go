@@ -13,10 +13,11 @@ import (
 
 func (p *program) clusterPolicy() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "policy CLUSTER", Short: "Show or set what a cluster does by itself in maintenance windows",
-		Long: `Show what a cluster does by itself, and what happens next. Flags change only what they name.
-In maintenance windows, it does what cluster upgrade does, and with --apply what cluster apply does. When a window ends, the current node
-finishes; the next window continues. If a node or a gate fails, it stops and asks you. A stopped policy resumes when you set it again.`,
+		Use: "policy CLUSTER", Short: "Show or set automatic upgrades and maintenance windows",
+		Long: `Show or set a cluster's maintenance policy, and show its next action. Omitted flags keep their values. In
+maintenance windows, the policy runs "cluster upgrade" and, with --apply, "cluster apply". When a window closes, the
+current node finishes, and the rollout continues in the next window. If a node or gate fails, the policy stops and needs
+your input. To resume a stopped policy, set it again.`,
 		Example: `  talos-manager cluster policy prod
   talos-manager cluster policy prod --channel patch --window 'Sat 02:00-06:00' --time-zone Europe/Berlin
   talos-manager cluster policy prod --canary worker-1 --soak 72h --freeze 2026-12-20..2027-01-06
@@ -24,7 +25,7 @@ finishes; the next window continues. If a node or a gate fails, it stops and ask
   talos-manager cluster policy prod --channel off --apply=false`, Args: expectArgs("CLUSTER"), ValidArgsFunction: p.completeArgs(clusterNames, false),
 	}
 	f := cmd.Flags()
-	f.String("channel", "", "releases that it follows: patch, minor, pinned (none), or off")
+	f.String("channel", "", "release channel: patch, minor, pinned (no upgrades) or off")
 	addStructFlags(cmd, client.Policy{})
 	completeFlagValues(cmd, "channel", "patch", "minor", "pinned", "off")
 	p.markServerFlag(cmd, "canary", clusterServer)

@@ -13,6 +13,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/clierr"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 )
 
 // previewInstalls shows what installs would do. A failure for one server does not hide the others.
@@ -50,13 +51,13 @@ func writeInstallPreview(t *term.Table, v client.InstallPreview) {
 	t.Field("initramfs", v.Initramfs)
 
 	if v.Maintenance {
-		t.Field("answers", "Talos in maintenance mode: it gets its config and installs itself")
+		t.Field("detected", "Talos in maintenance mode: it gets its config and installs itself")
 	} else {
 		t.Field("boot, delivery", v.Boot+", "+v.Delivery)
 	}
 
 	t.Block("safety", term.WrapText(v.DeliveryNote, term.MaxTextWidth-2))
-	t.Field("facts of", cmp.Or(t.Ago(v.FactsAt), "never: the install reads them, then chooses the disk"))
+	t.Field("facts collected", cmp.Or(t.Ago(v.FactsAt), "never: the install reads them, then chooses the disk"))
 	t.Field("disk policy", v.DiskPolicy)
 	if v.Disk != nil {
 		t.Block("disk", formatDisk(*v.Disk))
@@ -64,14 +65,14 @@ func writeInstallPreview(t *term.Table, v client.InstallPreview) {
 
 	t.Field("verdict", v.Verdict)
 	t.Block("would be lost", term.WrapText(strings.Join(v.Contents, ", "), term.MaxTextWidth-2))
-	t.Block("would ask", term.WrapText(v.Question, term.MaxTextWidth-2))
+	t.Block("would prompt", term.WrapText(v.Question, term.MaxTextWidth-2))
 	for _, m := range v.Meta {
 		t.Block(fmt.Sprintf("META 0x%x, %s", m.Key, m.Name), m.Value)
 	}
 
 	writeProblems(t, "problem", v.Problems)
 	writeProblems(t, "warning", v.Warnings)
-	t.Block("steps", strings.Join(v.Steps, "\n"))
+	t.Block("steps", strings.Join(lists.Map(v.Steps, verb.StepTitle), "\n"))
 }
 
 func writeProblems(t *term.Table, title string, all []client.Problem) {
@@ -89,7 +90,7 @@ func writeScripts(t *term.Table, all []client.InstallPreview) {
 	seen := map[string]bool{}
 	for _, v := range all {
 		for _, s := range v.Scripts {
-			fmt.Fprintf(t, "\n# %s, step %q: %s\n", v.Server, s.Step, term.StripControlChars(s.Line))
+			fmt.Fprintf(t, "\n# %s, step %q: %s\n", v.Server, verb.StepTitle(s.Step), term.StripControlChars(s.Line))
 			if !seen[s.Name] {
 				fmt.Fprintln(t, strings.TrimRight(expandTabs(s.Text), "\n"))
 			}
@@ -119,7 +120,7 @@ func installProblemError(server string, problems []client.Problem) error {
 		return &client.Error{Kind: problems[i].Kind, Message: "the install of " + server + " would be refused"}
 	}
 	if len(problems) > 0 {
-		return &client.Error{Kind: client.OperationFailed, Message: "the install of " + server + " would not succeed"}
+		return &client.Error{Kind: client.OperationFailed, Message: "the install of " + server + " would fail"}
 	}
 	return nil
 }
@@ -140,7 +141,7 @@ func joinRefusalsFirst(all []error) error {
 func writeInstallPlan(t *term.Table, plan client.InstallPlan) {
 	for i, s := range plan.Servers {
 		if i == 0 {
-			t.Row("SERVER", "CLUSTER", "ROLE", "BEGINS", "DONE", "RESTARTS", "WAITS FOR")
+			t.Row("SERVER", "CLUSTER", "ROLE", "STARTS", "DONE", "RESTARTS", "WAITS FOR")
 		}
 		begins, done := "now", "never"
 		if wait := s.Start.Sub(plan.At); wait > time.Second {
@@ -153,7 +154,7 @@ func writeInstallPlan(t *term.Table, plan client.InstallPlan) {
 			done = "in " + term.FormatDuration(s.End.Sub(plan.At))
 		}
 		if s.End.IsZero() && len(s.Questions) > 0 && len(s.Problems) == 0 {
-			done = "after your answer"
+			done = "needs input"
 		}
 		t.Row(s.Server.Name, s.Cluster, s.Role, begins, done, fmt.Sprint(s.Restarts), describeLongestWait(s))
 	}
@@ -168,7 +169,7 @@ func writeInstallPlan(t *term.Table, plan client.InstallPlan) {
 
 	switch done := term.FormatDuration(plan.End.Sub(plan.At)) + ", at " + plan.End.Local().Format(term.LayoutWithZone); finishing {
 	case 0:
-		fmt.Fprintln(t, "none of them can finish without you")
+		fmt.Fprintln(t, "none of them can finish without input")
 	case len(plan.Servers):
 		fmt.Fprintln(t, "all done in "+done)
 	default:
@@ -183,14 +184,14 @@ func writeInstallPlan(t *term.Table, plan client.InstallPlan) {
 		writeProblems(t, s.Server.Name+" cannot be installed", s.Problems)
 		writeProblems(t, s.Server.Name+": warning", s.Warnings)
 		for _, q := range s.Questions {
-			t.Block(s.Server.Name+" would ask", term.WrapText(q, term.MaxTextWidth-2))
+			t.Block(s.Server.Name+" would prompt", term.WrapText(q, term.MaxTextWidth-2))
 		}
 	}
 
 	for _, s := range plan.Shorter {
-		saves := "shorter by " + term.FormatDuration(secondsToDuration(s.Seconds))
+		saves := "faster by " + term.FormatDuration(secondsToDuration(s.Seconds))
 		if s.Seconds < 1 {
-			saves = "shorter for each, by " + term.FormatDuration(secondsToDuration(s.Each))
+			saves = "each faster by " + term.FormatDuration(secondsToDuration(s.Each))
 		}
 		if max(s.Seconds, s.Each) >= 1 {
 			t.Block(saves, strings.TrimSpace(term.WrapText(s.What, term.MaxTextWidth-2)+"\n"+s.How))
@@ -216,7 +217,7 @@ func formatBudget(plan client.InstallPlan, b client.PlannedBudget) string {
 	text := fmt.Sprintf("account %s, %s: %d calls needed, %d allowed in %s, %d used now",
 		b.Account, b.Group, b.Needed, b.Calls, term.FormatDuration(secondsToDuration(b.Seconds)), b.Used)
 	if back := b.Back.Sub(plan.At); b.Used > 0 && back > 0 {
-		text += ", back in " + term.FormatDuration(back)
+		text += ", resets in " + term.FormatDuration(back)
 	}
 	return text
 }

@@ -17,9 +17,9 @@ import (
 )
 
 func (p *program) recipeCommand() *cobra.Command {
-	return p.newGroupCommand("recipe", "Patches for common needs",
-		`Recipes are ready-made patches for common needs. They fit each Talos version, and say what to add to the schematic and what else
-to do. You need a manager only to save them in a layer.`,
+	return p.newGroupCommand("recipe", "Use ready-made patches for common tasks",
+		`Recipes are ready-made patches for common tasks. They adapt to the Talos version, and list required
+schematic changes and follow-up steps. A manager is needed only to save them in a layer.`,
 		p.recipeList(), p.recipeShow(), p.recipeApply())
 }
 
@@ -35,7 +35,7 @@ func completeRecipes(_ *cobra.Command, args []string, prefix string) (names []co
 
 func (p *program) recipeList() *cobra.Command {
 	return &cobra.Command{
-		Use: "list [RECIPE...]", Short: "List the recipes", Example: "  talos-manager recipe list", Args: expectArgs("[RECIPE]..."), ValidArgsFunction: completeRecipes,
+		Use: "list [RECIPE...]", Short: "List recipes", Example: "  talos-manager recipe list", Args: expectArgs("[RECIPE]..."), ValidArgsFunction: completeRecipes,
 		RunE: func(_ *cobra.Command, names []string) error {
 			all := recipe.List()
 			for _, name := range names {
@@ -68,10 +68,10 @@ func (p *program) recipeShow() *cobra.Command {
 			}
 			fmt.Fprintf(p.Out, "%s\n\n%s\n", r.Title, strings.TrimSpace(r.Description))
 			for _, trap := range r.Traps {
-				fmt.Fprintf(p.Out, "\nMind: %s\n", strings.TrimSpace(trap))
+				fmt.Fprintf(p.Out, "\nCaution: %s\n", strings.TrimSpace(trap))
 			}
 			for _, c := range r.Conflicts {
-				fmt.Fprintf(p.Out, "\nNot together with %s: %s\n", c.With, strings.TrimSpace(c.Why))
+				fmt.Fprintf(p.Out, "\nConflicts with %s: %s\n", c.With, strings.TrimSpace(c.Why))
 			}
 			fmt.Fprintf(p.Out, "\n%s", formatRecipeScope(r))
 			fmt.Fprintln(p.Out, "Parameters:")
@@ -151,10 +151,10 @@ func (p *program) recipeApply() *cobra.Command {
 	var force bool
 	var layerFlags *recipeLayerFlags
 	cmd := &cobra.Command{
-		Use: "apply RECIPE", Short: "Create the patches of a recipe",
-		Long: `Create the patches of a recipe for a Talos version, on stdout or as files in a directory. The command also says what to add
-to the schematic and what else to do. --layer saves the patches in a layer of the manager and replaces those of an earlier
-use. The Talos version then comes from the clusters that use the layer.`,
+		Use: "apply RECIPE", Short: "Print or save a recipe's patches; nodes are not changed",
+		Long: `Generate a recipe's patches for a Talos version, to stdout or a directory, and list required schematic
+changes and follow-up steps. --layer saves the patches in a layer instead, replacing those from an earlier run. The
+Talos version then comes from the clusters that use the layer.`,
 		Example: "  talos-manager recipe apply kubespan --talos-version v1.13.9 --set mtu=1320\n" +
 			"  talos-manager recipe apply registry-auth --layer cluster/prod --set registry=registry.example.com --set username=ci --set password=@password\n" +
 			"  talos-manager recipe apply nvidia-open --layer server/gpu-1 --schematic gpu",
@@ -179,8 +179,8 @@ use. The Talos version then comes from the clusters that use the layer.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&version, "talos-version", machineconfig.NewestTalos(), "Talos version to make the patches for")
-	f.StringArrayVar(&set, "set", nil, "parameter, NAME=VALUE, NAME=@FILE, or NAME=@- for stdin; lists and maps by commas: a,b or k=v,l=w")
+	f.StringVar(&version, "talos-version", machineconfig.NewestTalos(), "Talos version to generate the patches for")
+	f.StringArrayVar(&set, "set", nil, "parameter: NAME=VALUE, NAME=@FILE, or NAME=@- for stdin; lists and maps are comma-separated: a,b or k=v,l=w")
 	f.StringVarP(&directory, "dir", "d", "", "write the patches into this directory")
 	f.BoolVarP(&force, "force", "f", false, "overwrite files")
 	must(cmd.MarkFlagDirname("dir"))
@@ -195,7 +195,7 @@ func (p *program) parseSetFlags(set []string) (recipe.Params, error) {
 	for _, s := range set {
 		name, value, ok := strings.Cut(s, "=")
 		if !ok {
-			return nil, &term.UsageError{Text: fmt.Sprintf("--set %s has no value", name), Hint: "write --set NAME=VALUE, or NAME=@FILE"}
+			return nil, &term.UsageError{Text: fmt.Sprintf("--set %s has no value", name), Hint: "use --set NAME=VALUE, or NAME=@FILE"}
 		}
 		text, err := p.readFlagText("set", value)
 		if err != nil {

@@ -24,8 +24,8 @@ type recipeLayerFlags struct {
 func (p *program) addRecipeLayerFlags(cmd *cobra.Command) *recipeLayerFlags {
 	o := &recipeLayerFlags{}
 	f := cmd.Flags()
-	f.StringVar(&o.layer, "layer", "", "put the patches into this layer: config/NAME, cluster/NAME, role/CLUSTER/worker, server/NAME")
-	f.StringVar(&o.patchName, "as", "", "with --layer: name for its patches instead of the recipe's name, to use it twice")
+	f.StringVar(&o.layer, "layer", "", "save the patches in this layer: config/NAME, cluster/NAME, role/CLUSTER/worker, server/NAME")
+	f.StringVar(&o.patchName, "as", "", "with --layer: custom name for the patches, to use a recipe twice")
 	f.StringVar(&o.schematic, "schematic", "", "with --layer: schematic that gets the recipe's extensions and kernel arguments; a new name creates it")
 	o.saveOpts, o.dryRun = addDraftFlags(cmd)
 	p.markServerFlag(cmd, "layer", layerOwner)
@@ -40,10 +40,10 @@ func (f *recipeLayerFlags) anyGiven(cmd *cobra.Command) bool {
 
 func (p *program) applyRecipeToLayer(cmd *cobra.Command, args []string, flags *recipeLayerFlags, params recipe.Params) error {
 	if flags.layer == "" {
-		return &term.UsageError{Text: "recipe apply: --layer is missing", Hint: "--layer config/NAME; to print the patches, leave out the flags for layers"}
+		return &term.UsageError{Text: "recipe apply: --layer is missing", Hint: "--layer config/NAME; to print the patches, omit the layer flags"}
 	}
 	if cmd.Flags().Changed("dir") || cmd.Flags().Changed("force") {
-		return &term.UsageError{Text: "recipe apply: --layer and --dir do not go together", Hint: "leave --dir and --force out"}
+		return &term.UsageError{Text: "recipe apply: --layer and --dir are mutually exclusive", Hint: "omit --dir and --force"}
 	}
 	l, err := client.ParseLayer(flags.layer)
 	if err != nil {
@@ -81,7 +81,7 @@ func (p *program) showRecipeResult(result client.RecipeResult, l client.LayerRef
 	}
 
 	for _, name := range result.Removed {
-		p.Notef("removed patch %s of an earlier use", name)
+		p.Notef("removed patch %s from an earlier run", name)
 	}
 	if result.Plan != nil {
 		if err := p.showPlan(*result.Plan, result.Saved); err != nil {

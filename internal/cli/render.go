@@ -25,10 +25,10 @@ func (p *program) configRender() *cobra.Command {
 	variables := map[string]string{}
 	var explain, redact, modern, noVariables bool
 	cmd := &cobra.Command{
-		Use: "render HOSTNAME", Short: "Create the machine config of one server, without a manager",
-		Long: `Create the machine config of one server from plain files, exactly as the manager does: hostname and disks, then the patches
-in their order with their ${variables}. The result is checked as Talos does for metal. --explain shows which patch set each
-line.`,
+		Use: "render HOSTNAME", Short: "Render one server's machine config, offline",
+		Long: `Render one server's machine config from local files, exactly as the manager does: hostname and disks first,
+then the patches in order, with their ${variables}. The result is validated for metal mode. --explain shows which patch
+set each line.`,
 		Example: `  talos-manager config render worker-1 --cluster prod --endpoint https://203.0.113.10:6443 --with-secrets secrets.yaml \
     --role worker --patch @all.yaml --patch @worker.yaml --variable private_ip=10.0.1.1 -o worker-1.yaml`,
 		Args: expectArgs("HOSTNAME"),
@@ -41,10 +41,10 @@ line.`,
 			}
 			in.Server, in.Role = args[0], fleet.Role(role)
 			if in.Role != fleet.ControlPlane && in.Role != fleet.Worker {
-				return &term.UsageError{Text: fmt.Sprintf("--role: there is no role %q", role), Hint: "controlplane or worker"}
+				return &term.UsageError{Text: fmt.Sprintf("--role: unknown role %q", role), Hint: "controlplane or worker"}
 			}
 			if kind, id, _ := strings.Cut(in.EphemeralDisk, ":"); in.EphemeralDisk != "" && (kind != "wwid" && kind != "uuid" || id == "") {
-				return &term.UsageError{Text: fmt.Sprintf("--ephemeral-disk: %q names no disk", in.EphemeralDisk), Hint: "wwid:WWID of a disk, or uuid:UUID of an md array"}
+				return &term.UsageError{Text: fmt.Sprintf("--ephemeral-disk: %q does not identify a disk", in.EphemeralDisk), Hint: "wwid:WWID of a disk, or uuid:UUID of an md array"}
 			}
 			in.TalosVersion = machineconfig.TalosRelease(in.TalosVersion)
 			in.KubernetesVersion = cmp.Or(machineconfig.KubernetesRelease(in.KubernetesVersion), machineconfig.DefaultKubernetesFor(in.TalosVersion))
@@ -72,22 +72,22 @@ line.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&secretsFile, "with-secrets", "secrets.yaml", "secrets bundle of the cluster")
-	f.StringVar(&in.ClusterName, "cluster", "", "name of the cluster")
-	f.StringVar(&in.Endpoint, "endpoint", "", "https URL of its Kubernetes API")
+	f.StringVar(&secretsFile, "with-secrets", "secrets.yaml", "the cluster's secrets bundle")
+	f.StringVar(&in.ClusterName, "cluster", "", "cluster name")
+	f.StringVar(&in.Endpoint, "endpoint", "", "Kubernetes API URL (https)")
 	f.StringVar(&role, "role", "worker", "controlplane or worker")
 	f.StringVar(&in.TalosVersion, "talos-version", machineconfig.NewestTalos(), "Talos version the server runs")
 	f.StringVar(&in.KubernetesVersion, "kubernetes-version", "", "Kubernetes version; the default depends on the Talos version")
 	f.StringVar(&in.InstallImage, "install-image", "", "installer image; by default the official one for the Talos version")
-	f.StringVar(&in.InstallDisk, "install-disk", "", "WWID of the disk with Talos, or serial:NUMBER")
+	f.StringVar(&in.InstallDisk, "install-disk", "", "WWID of the install disk, or serial:NUMBER")
 	f.StringVar(&in.EphemeralDisk, "ephemeral-disk", "", "disk for EPHEMERAL: wwid:WWID, or uuid:UUID of an md array")
 	f.BoolVar(&in.KubeSpan, "kubespan", false, "enable KubeSpan")
-	f.StringArrayVarP(&patches, "patch", "p", nil, "patch: the text, or @FILE; can be given several times")
+	f.StringArrayVarP(&patches, "patch", "p", nil, "patch: the text, or @FILE (repeatable)")
 	addModerniseFlag(cmd, &modern)
 	addNoVariablesFlag(cmd, &noVariables)
 	f.StringToStringVar(&variables, "variable", nil, "value of a variable, NAME=VALUE")
 	f.BoolVar(&explain, "explain", false, "show which patch set each line, without secrets")
-	f.BoolVar(&redact, "redact", false, "leave secrets out")
+	f.BoolVar(&redact, "redact", false, "redact secrets")
 	output.addFlags(cmd, "-", `file to write to, "-" for stdout`)
 	must(cmd.MarkFlagRequired("cluster"))
 	must(cmd.MarkFlagRequired("endpoint"))
@@ -143,9 +143,9 @@ func suggestModernise(in machineconfig.Input, renderErr error) error {
 	if _, err := machineconfig.Render(in); err != nil {
 		return renderErr
 	}
-	hint := "Talos " + in.TalosVersion + " wants another form of it, which means the same"
+	hint := "Talos " + in.TalosVersion + " requires a different, equivalent form"
 	if !strings.HasPrefix(old[changed].Name, "--") && old[changed].Name != "stdin" {
-		hint += ": config migrate " + old[changed].Name + " writes it, and so does"
+		hint += ": config migrate " + old[changed].Name + " converts it, and so does"
 	}
 	return fleet.Errorf(fleet.Invalid, "%w", renderErr).WithHint("%s", hint).WithSuggestedField("modernise")
 }
@@ -158,7 +158,7 @@ func escapeVariables(text string) string {
 
 // addNoVariablesFlag adds the flag for patches that contain scripts.
 func addNoVariablesFlag(cmd *cobra.Command, on *bool) {
-	cmd.Flags().BoolVar(on, "no-variables", false, "the patches have no variables: keep each ${…} as it is, for example in scripts")
+	cmd.Flags().BoolVar(on, "no-variables", false, "do not expand ${…} in the patches, for example in scripts")
 }
 
 func (p *program) writeRenderedConfig(in machineconfig.Input, output outputFlags, explain, redact bool) error {

@@ -22,13 +22,13 @@ type roleFlags struct {
 // addRoleFlags adds the flags to cmd. ifEmpty tells the help what a missing --role means; it may be "".
 func (p *program) addRoleFlags(cmd *cobra.Command, ifEmpty string) *roleFlags {
 	f := &roleFlags{cmd: cmd}
-	usage := "reader, operator or administrator"
+	usage := "reader (read-only), operator or administrator"
 	if ifEmpty != "" {
-		usage += "; without it: " + ifEmpty
+		usage += "; default: " + ifEmpty
 	}
 	cmd.Flags().StringVar(&f.role, "role", "", usage)
-	cmd.Flags().StringSliceVar(&f.clusters, "cluster", nil, "clusters in which the role counts; without it: everywhere")
-	cmd.Flags().BoolVar(&f.secrets, "allow-secrets", false, "may also read secrets")
+	cmd.Flags().StringSliceVar(&f.clusters, "cluster", nil, "limit the role to these clusters; default: global")
+	cmd.Flags().BoolVar(&f.secrets, "allow-secrets", false, "also grant permission to read secrets")
 	completeFlagValues(cmd, "role", "reader", "operator", "administrator")
 	p.completeFlag(cmd, "cluster", clusterNames)
 	return f
@@ -43,9 +43,9 @@ func (f *roleFlags) bindings() ([]client.RoleBinding, error) {
 	case !flags.Changed("role") && !flags.Changed("cluster") && !flags.Changed("allow-secrets"):
 		return nil, nil
 	case f.role == "":
-		return nil, &term.UsageError{Text: f.cmd.CommandPath() + ": which role?", Hint: "write --role reader, --role operator or --role administrator"}
+		return nil, &term.UsageError{Text: f.cmd.CommandPath() + ": --role is missing", Hint: "use --role reader, --role operator or --role administrator"}
 	case flags.Changed("cluster") && len(f.clusters) == 0, slices.ContainsFunc(f.clusters, isBlank):
-		return nil, &term.UsageError{Text: "--cluster: a name is empty", Hint: "write --cluster prod,staging; leave it out for all clusters"}
+		return nil, &term.UsageError{Text: "--cluster: a name is empty", Hint: "use --cluster prod,staging, or omit it for all clusters"}
 	}
 	return client.BindRole(f.role, f.secrets, lists.Map(f.clusters, strings.TrimSpace)...), nil
 }

@@ -14,10 +14,10 @@ import (
 )
 
 func (p *program) rolloutCommand() *cobra.Command {
-	return p.newGroupCommand("rollout", "Pause, resume and stop roll-outs",
-		"Pause, resume and stop roll-outs. A roll-out handles the nodes of a cluster one after the other: an upgrade, new machine configs, reboots.\nName the cluster or the operation.",
-		p.newRolloutActionCommand("pause", "Pause a roll-out: start no further node", (*client.Client).PauseOperation),
-		p.newRolloutActionCommand("resume", "Continue with the next node", (*client.Client).ResumeOperation),
+	return p.newGroupCommand("rollout", "Pause, resume and stop rollouts",
+		"Pause, resume and stop rollouts. A rollout upgrades, reconfigures or reboots a cluster node by node.\nSpecify the cluster or the operation.",
+		p.newRolloutActionCommand("pause", "Pause a rollout before the next node", (*client.Client).PauseOperation),
+		p.newRolloutActionCommand("resume", "Resume a paused rollout", (*client.Client).ResumeOperation),
 		p.newRolloutActionCommand("stop", "Stop after the nodes in progress have finished", (*client.Client).StopOperation),
 		p.rolloutSkip(),
 	)
@@ -36,7 +36,7 @@ func (p *program) newRolloutActionCommand(name, short string, do func(*client.Cl
 func (p *program) rolloutSkip() *cobra.Command {
 	var why string
 	cmd := &cobra.Command{
-		Use: "skip CLUSTER SERVER", Short: "Leave out a node that has not begun", Example: "  talos-manager rollout skip prod db-1 --reason 'the nightly import runs'", Args: expectArgs("CLUSTER", "SERVER"),
+		Use: "skip CLUSTER SERVER", Short: "Skip a node that has not started", Example: "  talos-manager rollout skip prod db-1 --reason 'the nightly import runs'", Args: expectArgs("CLUSTER", "SERVER"),
 		ValidArgsFunction: p.completeAfter(clustersWithRollout(false), func(ctx context.Context, c *client.Client, cluster string) ([]string, error) {
 			return filteredServerNames(client.ServerFilter{Cluster: cluster, Missing: true})(ctx, c)
 		}),
@@ -46,7 +46,7 @@ func (p *program) rolloutSkip() *cobra.Command {
 			})
 		}),
 	}
-	cmd.Flags().StringVar(&why, "reason", "", "reason, shown with the roll-out")
+	cmd.Flags().StringVar(&why, "reason", "", "reason, shown with the rollout")
 	return cmd
 }
 
@@ -56,7 +56,7 @@ func (p *program) actOnRollout(ctx context.Context, c *client.Client, ref string
 	if l, err := c.Operations(ctx, client.OperationFilter{Cluster: ref, States: []string{"active"}}); err == nil {
 		i := slices.IndexFunc(l.Items, func(o client.Operation) bool { return verb.ByKind(o.Kind).IsRollout() })
 		if i < 0 {
-			return &client.Error{Kind: client.NotFound, Message: fmt.Sprintf("nothing goes through the nodes of cluster %s now", ref), Hint: "talos-manager operation list --cluster " + ref}
+			return &client.Error{Kind: client.NotFound, Message: fmt.Sprintf("cluster %s has no active rollout", ref), Hint: "talos-manager operation list --cluster " + ref}
 		}
 		id = l.Items[i].ID
 	} else if e, ok := errors.AsType[*client.Error](err); !ok || e.Kind != client.NotFound {
@@ -76,14 +76,11 @@ func (p *program) actOnRollout(ctx context.Context, c *client.Client, ref string
 func writeRolloutTable(t *term.Table, all []client.Rolled) {
 	for i, n := range all {
 		if i == 0 {
-			t.Row("NODE", "TURN", "OPERATION", "WHY")
+			t.Row("NODE", "STATE", "OPERATION", "REASON")
 		}
 		if n.Node != "" {
 			n.Name += " (node " + n.Node + ")"
 		}
-		if n.Turn == "left out" { // the released value in JSON
-			n.Turn = client.Skipped
-		}
-		t.Row(n.Name, n.Turn, n.Operation, n.Why)
+		t.Row(n.Name, stateLabel(n.Turn), n.Operation, n.Why)
 	}
 }

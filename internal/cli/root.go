@@ -45,7 +45,7 @@ func (p *program) root() *cobra.Command {
 		return p.readInputFlags(cmd)
 	}
 	flags := root.PersistentFlags()
-	flags.StringVar(&p.url, "url", "", "address of the manager (TALOS_MANAGER_URL)")
+	flags.StringVar(&p.url, "url", "", "manager URL (TALOS_MANAGER_URL)")
 	flags.StringVar(&p.token, "token", "", "API token (TALOS_MANAGER_TOKEN)")
 	flags.StringVar(&p.context, "context", "", "context to use instead of the current one")
 	p.addOutputFlag(root)

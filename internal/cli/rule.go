@@ -16,8 +16,8 @@ import (
 )
 
 func (p *program) ruleCommand() *cobra.Command {
-	return p.newGroupCommand("rule", "Labels and taints for nodes that match",
-		"A rule puts labels and taints on nodes, and keeps them there. It matches part of a server's name,\nor a selector such as role=worker. If two\nrules set the same key, the newer one wins.",
+	return p.newGroupCommand("rule", "Manage rules that label and taint nodes",
+		"A rule maintains labels and taints on nodes. It matches part of a server's name, or a selector such as role=worker.\nIf two rules set the same key, the newer one takes precedence.",
 		p.ruleCreate(), p.ruleList(), p.ruleUpdate(), p.ruleOnOff("enable", false), p.ruleOnOff("disable", true), ruleDelete.build(p))
 }
 
@@ -40,8 +40,8 @@ func (p *program) ruleCreate() *cobra.Command {
 	})
 	f := cmd.Flags()
 	addStructFlags(cmd, client.NewRule{})
-	f.StringArrayVar(&labels, "label", nil, "KEY=VALUE, may be given several times")
-	f.StringArrayVar(&taints, "taint", nil, "KEY=VALUE:EFFECT or KEY:EFFECT, may be given several times")
+	f.StringArrayVar(&labels, "label", nil, "KEY=VALUE (repeatable)")
+	f.StringArrayVar(&taints, "taint", nil, "KEY=VALUE:EFFECT or KEY:EFFECT (repeatable)")
 	f.BoolVar(&dryRun, "dry-run", false, ruleDryRunHelp)
 	p.completeFlag(cmd, "cluster", clusterNames)
 
@@ -61,9 +61,9 @@ func (p *program) ruleUpdate() *cobra.Command {
 	var labels, taints, removeKeys []string
 	var dryRun bool
 	cmd := &cobra.Command{
-		Use: "update RULE", Short: "Change a rule; it keeps its place in the list",
-		Long: `Change a rule: add labels and taints, replace them by their key, or remove them. Running nodes get the new ones, and
-lose labels and taints that no rule sets any more.`,
+		Use: "update RULE", Short: "Update a rule; its position is unchanged",
+		Long: `Update a rule: add labels and taints, replace them by key, or remove them. Running nodes get the new ones,
+and lose those that are no longer set by any rule.`,
 		Example: `  talos-manager rule update databases --label tier=db --remove gpu
   talos-manager rule update worker --name general --cluster ""`, Args: expectArgs("RULE"),
 		ValidArgsFunction: p.completeArgs(ruleNames, false),
@@ -80,15 +80,15 @@ lose labels and taints that no rule sets any more.`,
 			}
 		}
 		if u == (client.RuleUpdate{}) {
-			return &term.UsageError{Text: "rule update: no change is given", Hint: cmd.UseLine()}
+			return &term.UsageError{Text: "rule update: no changes specified", Hint: cmd.UseLine()}
 		}
 		return p.updateRule(ctx, c, args[0], u, dryRun)
 	})
 	f := cmd.Flags()
 	addStructFlags(cmd, client.RuleUpdate{})
-	f.StringArrayVar(&labels, "label", nil, "KEY=VALUE to add or replace, may be given several times")
-	f.StringArrayVar(&taints, "taint", nil, "KEY=VALUE:EFFECT or KEY:EFFECT to add or replace, may be given several times")
-	f.StringArrayVar(&removeKeys, "remove", nil, "KEY of a label or taint to remove, may be given several times")
+	f.StringArrayVar(&labels, "label", nil, "KEY=VALUE to add or replace (repeatable)")
+	f.StringArrayVar(&taints, "taint", nil, "KEY=VALUE:EFFECT or KEY:EFFECT to add or replace (repeatable)")
+	f.StringArrayVar(&removeKeys, "remove", nil, "KEY of a label or taint to remove (repeatable)")
 	f.BoolVar(&dryRun, "dry-run", false, ruleDryRunHelp)
 	p.completeFlag(cmd, "cluster", clusterNames)
 
@@ -106,7 +106,7 @@ func mergeLabelsAndTaints(ctx context.Context, c *client.Client, ref string, u *
 		i = slices.IndexFunc(all.Items, func(r client.Rule) bool { return r.Name == ref })
 	}
 	if i < 0 {
-		return fleet.Errorf(fleet.NotFound, "no rule %q", ref).WithHint("talos-manager rule list shows all")
+		return fleet.Errorf(fleet.NotFound, "no rule %q", ref).WithHint("list the rules: talos-manager rule list")
 	}
 
 	r := all.Items[i]
@@ -114,7 +114,7 @@ func mergeLabelsAndTaints(ctx context.Context, c *client.Client, ref string, u *
 		_, labelled := r.Labels[key]
 		tainted := slices.ContainsFunc(r.Taints, func(t client.Taint) bool { return t.Key == key })
 		if !labelled && !tainted {
-			return fleet.Errorf(fleet.Invalid, "the rule has no label or taint %q", key).WithHint("talos-manager rule list shows what it has")
+			return fleet.Errorf(fleet.Invalid, "the rule has no label or taint %q", key).WithHint("see its labels and taints: talos-manager rule list")
 		}
 	}
 
@@ -139,7 +139,7 @@ func (p *program) showRules(l client.List[client.Rule], v any) error {
 		t.Header("ID", "NAME", "MATCH", "CLUSTER", "LABELS", "TAINTS", "STATE", "AGE")
 		for _, r := range l.Items {
 			taints := lists.Map(r.Taints, func(x client.Taint) string { return fleet.Taint(x).String() })
-			t.Row(r.ID, r.Name, r.Match, cmp.Or(term.RefName(r.Cluster), "every"), fleet.FormatLabels(r.Labels), strings.Join(taints, ","), ruleState(r), t.Age(r.CreatedAt))
+			t.Row(r.ID, r.Name, r.Match, cmp.Or(term.RefName(r.Cluster), t.Label("every", "all")), fleet.FormatLabels(r.Labels), strings.Join(taints, ","), ruleState(r), t.Age(r.CreatedAt))
 		}
 	})
 }
@@ -158,7 +158,7 @@ func (p *program) ruleList() *cobra.Command {
 	var cluster string
 	var selector selectorFlag
 	cmd := &cobra.Command{
-		Use: "list", Aliases: []string{"ls"}, Short: "List the rules, in the order they are applied", Example: "  talos-manager rule list --cluster prod", Args: expectArgs(),
+		Use: "list", Aliases: []string{"ls"}, Short: "List rules in the order they are applied", Example: "  talos-manager rule list --cluster prod", Args: expectArgs(),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			l, err := c.Rules(ctx)
 			if err != nil {

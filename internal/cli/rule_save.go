@@ -17,8 +17,8 @@ func (p *program) ruleOnOff(name string, off bool) *cobra.Command {
 	var dryRun bool
 	cmd := &cobra.Command{
 		Use: name + " RULE", Short: fleet.Capitalize(name) + " a rule",
-		Long: fleet.Capitalize(name) + ` a rule. A rule that is off stays saved, but labels and taints nothing. Nodes lose what it had set,
-and keep what they have from elsewhere.`,
+		Long: fleet.Capitalize(name) + ` a rule. A disabled rule stays saved but has no effect. Its labels and taints are removed from nodes; those
+from other sources are kept.`,
 		Example: "  talos-manager rule " + name + " databases --dry-run", Args: expectArgs("RULE"), ValidArgsFunction: p.completeArgs(ruleNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			return p.updateRule(ctx, c, args[0], client.RuleUpdate{Off: &off}, dryRun)
@@ -67,7 +67,7 @@ func (p *program) printRuleEffects(w io.Writer, preview client.RulePreview) {
 	}
 	title := "rule " + preview.Rule.Name
 	if preview.Rule.Off {
-		title += ", switched off,"
+		title += ", disabled,"
 	}
 	if count == 0 {
 		writeIndented(w, "", title+" matches no server in a cluster")
@@ -88,11 +88,11 @@ func writeRuleMatches(w io.Writer, all []client.RuleMatch) {
 	if len(all) == 0 {
 		return
 	}
-	fmt.Fprintln(w, "Servers that the rules match:")
+	fmt.Fprintln(w, "Matching servers:")
 	for _, m := range all {
 		name, servers := m.Name, fleet.JoinTruncated(m.Servers, maxPlanItems)
 		if m.Off {
-			name += " (switched off)"
+			name += " (disabled)"
 		}
 		switch {
 		case len(m.Servers) == 0:

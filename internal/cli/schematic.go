@@ -14,9 +14,9 @@ import (
 )
 
 func (p *program) schematicCommand() *cobra.Command {
-	return p.newGroupCommand("schematic", "System extensions and kernel arguments for Talos images",
-		`A schematic lists what the Talos image factory adds to an image: system extensions, kernel arguments, META, an overlay.
-Anybody who knows its id can read it there, so it must not contain secrets.`,
+	return p.newGroupCommand("schematic", "Customize Talos images: extensions and kernel arguments",
+		`A schematic lists what the Image Factory adds to a Talos image: system extensions, kernel arguments, META
+and an overlay. Anyone who knows its ID can read it there, so it must not contain secrets.`,
 		p.schematicCreate(), schematicList.build(p), p.schematicShow(), p.schematicUpdate(), p.schematicCheck(),
 		p.schematicExtensions(),
 		p.schematicOverlays(), schematicDelete.build(p))
@@ -25,8 +25,8 @@ Anybody who knows its id can read it there, so it must not contain secrets.`,
 func (p *program) schematicCreate() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "create NAME", Short: "Create a schematic",
-		Long: `Create a schematic from parts, from YAML in the form of the factory, or from both. The factory must have the extensions and
-overlays for the newest Talos version, or for --talos-version.`,
+		Long: `Create a schematic from flags, Image Factory YAML, or both. Its extensions and overlays must be available
+for the newest Talos version, or for --talos-version.`,
 		Example: `  talos-manager schematic create storage --extension iscsi-tools --extension zfs --kernel-arg net.ifnames=0
   talos-manager schematic create storage --file storage.yaml
   talos-manager schematic create board --overlay rpi_generic --overlay-option configTxt=@config.txt`, Args: expectArgs("NAME"),
@@ -39,7 +39,7 @@ overlays for the newest Talos version, or for --talos-version.`,
 			return err
 		}
 		if n.Parts == nil && !parts.hasYAML(cmd) {
-			return &term.UsageError{Text: "schematic create: give parts such as --extension, or --file or --yaml", Hint: cmd.UseLine()}
+			return &term.UsageError{Text: "schematic create: specify --file, --yaml, or flags such as --extension", Hint: cmd.UseLine()}
 		}
 		n.TalosVersion, n.Unchecked = parts.talosVersion, parts.unchecked
 		v, err := c.CreateSchematic(ctx, n)
@@ -62,7 +62,7 @@ func (p *program) noteIdenticalSchematics(v client.Schematic) {
 
 var schematicList = listCommand[client.Schematic]{
 	Use:     "list [SCHEMATIC...]",
-	Short:   "List the schematics",
+	Short:   "List schematics",
 	Example: "  talos-manager schematic list",
 	Names:   schematicNames,
 	List:    (*client.Client).Schematics,
@@ -114,10 +114,10 @@ func (p *program) schematicShow() *cobra.Command {
 func (p *program) schematicUpdate() *cobra.Command {
 	var name string
 	cmd := &cobra.Command{
-		Use: "update SCHEMATIC", Short: "Change a schematic, for future installs and upgrades",
-		Long: `Change a schematic: add, replace or remove parts, or replace all of it with --file or --yaml. Nodes keep what they run
-until their next upgrade, and the answer names its command. The factory must have the extensions and overlays for the Talos versions of
-the clusters that use it.`,
+		Use: "update SCHEMATIC", Short: "Update a schematic for future installs and upgrades",
+		Long: `Add, replace or remove parts of a schematic, or replace all of it with --file or --yaml. Nodes are not
+changed until their next upgrade; the output shows the command. Extensions and overlays must be available for the Talos
+versions of the clusters that use the schematic.`,
 		Example: `  talos-manager schematic update storage --extension drbd --remove-extension zfs
   talos-manager schematic update storage --name data --kernel-arg mitigations=off`, Args: expectArgs("SCHEMATIC"),
 		ValidArgsFunction: p.completeArgs(schematicNames, false),
@@ -134,7 +134,7 @@ the clusters that use it.`,
 		switch {
 		case parts.hasYAML(cmd):
 			if removals.anyGiven() {
-				return &term.UsageError{Text: "schematic update: a new text and --remove-… do not go together", Hint: "change the text, or leave --file and --yaml out"}
+				return &term.UsageError{Text: "schematic update: --remove-… cannot be combined with new YAML", Hint: "edit the YAML, or omit --file and --yaml"}
 			}
 			u.YAML, u.Parts = &text, additions
 		case additions != nil || removals.anyGiven():
@@ -142,13 +142,13 @@ the clusters that use it.`,
 				return err
 			}
 		case name == "":
-			return &term.UsageError{Text: "schematic update: no change is given", Hint: cmd.UseLine()}
+			return &term.UsageError{Text: "schematic update: no changes specified", Hint: cmd.UseLine()}
 		}
 		v, err := c.UpdateSchematic(ctx, args[0], u)
 		if err != nil {
 			return err
 		}
-		p.Notef("schematic %s changed", v.Name)
+		p.Notef("schematic %s updated", v.Name)
 		p.printPendingUpgrades(v.Upgrades)
 		p.noteIdenticalSchematics(v)
 		return schematicList.showOne(p, v)
@@ -164,7 +164,7 @@ func editSchematicParts(ctx context.Context, c *client.Client, ref string, addit
 		return "", nil, err
 	}
 	if v.Parts == nil {
-		return "", nil, &term.UsageError{Text: fmt.Sprintf("schematic %s cannot be changed by parts, because it cannot be read", v.Name), Hint: "replace it with --file"}
+		return "", nil, &term.UsageError{Text: fmt.Sprintf("schematic %s cannot be parsed, so it cannot be updated with flags", v.Name), Hint: "replace it with --file"}
 	}
 	if err := removals.removeFrom(v.Name, v.Parts); err != nil {
 		return "", nil, err
@@ -178,9 +178,10 @@ func editSchematicParts(ctx context.Context, c *client.Client, ref string, addit
 func (p *program) schematicCheck() *cobra.Command {
 	var version string
 	cmd := &cobra.Command{
-		Use: "check SCHEMATIC", Short: "Check a schematic for a Talos version",
-		Long: `Show which parts of a schematic a Talos version does not have. Without --talos-version it checks the versions of the clusters
-that use it, or the newest. The exit code is 3 if a part is missing: the factory cannot build the image then.`,
+		Use: "check SCHEMATIC", Short: "Check a schematic against a Talos version",
+		Long: `Show which parts of a schematic are unavailable for a Talos version. The default is the versions of the
+clusters that use it, or the newest. If a part is missing, the Image Factory cannot build the image, and the exit code
+is 3.`,
 		Example: "  talos-manager schematic check storage --talos-version v1.14.1", Args: expectArgs("SCHEMATIC"),
 		ValidArgsFunction: p.completeArgs(schematicNames, false),
 	}
@@ -199,7 +200,7 @@ that use it, or the newest. The exit code is 3 if a part is missing: the factory
 }
 
 func writeSchematicReports(t *term.Table, all []client.SchematicReport) {
-	t.Row("TALOS", "WHAT", "NAME", "STATE", "INSTEAD", "USED BY")
+	t.Row("TALOS", "KIND", "NAME", "STATE", "REPLACEMENT", "USED BY")
 	for _, r := range all {
 		used := strings.Join(r.UsedBy, ", ")
 		for _, m := range r.Missing {
@@ -209,7 +210,7 @@ func writeSchematicReports(t *term.Table, all []client.SchematicReport) {
 			t.Row(r.TalosVersion, "extension", x.From, "renamed", x.To, used)
 		}
 		if len(r.Missing)+len(r.Renamed) == 0 {
-			t.Row(r.TalosVersion, "", "", "all is there", "", used)
+			t.Row(r.TalosVersion, "", "", "all available", "", used)
 		}
 	}
 }
@@ -232,7 +233,7 @@ func missingPartsError(name string, all []client.SchematicReport) error {
 func (p *program) schematicExtensions() *cobra.Command {
 	var f client.FactoryFilter
 	cmd := &cobra.Command{
-		Use: "extensions", Short: "List the extensions that the image factory has",
+		Use: "extensions", Short: "List the Image Factory's extensions",
 		Example: "  talos-manager schematic extensions --talos-version v1.14.1 --search nvidia", Args: expectArgs(),
 	}
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
@@ -240,7 +241,7 @@ func (p *program) schematicExtensions() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		p.NoteIfEmpty(len(l.Items), "such extensions for Talos "+l.TalosVersion, "")
+		p.NoteIfEmpty(len(l.Items), "matching extensions for Talos "+l.TalosVersion, "")
 		return p.show(l, func(t *term.Table) {
 			t.Header("EXTENSION", "VERSION", "WHAT IT IS (TALOS "+l.TalosVersion+")")
 			for _, e := range l.Items {
@@ -255,7 +256,7 @@ func (p *program) schematicExtensions() *cobra.Command {
 func (p *program) schematicOverlays() *cobra.Command {
 	var f client.FactoryFilter
 	cmd := &cobra.Command{
-		Use: "overlays", Short: "List the overlays for boards that the image factory has",
+		Use: "overlays", Short: "List the Image Factory's board overlays",
 		Example: "  talos-manager schematic overlays --search rpi", Args: expectArgs(),
 	}
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
@@ -263,7 +264,7 @@ func (p *program) schematicOverlays() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		p.NoteIfEmpty(len(l.Items), "such overlays for Talos "+l.TalosVersion, "")
+		p.NoteIfEmpty(len(l.Items), "matching overlays for Talos "+l.TalosVersion, "")
 		return p.show(l, func(t *term.Table) {
 			t.Header("OVERLAY", "IMAGE", "VERSION")
 			for _, o := range l.Items {
@@ -277,7 +278,7 @@ func (p *program) schematicOverlays() *cobra.Command {
 
 func addFactoryFilterFlags(cmd *cobra.Command, f *client.FactoryFilter) {
 	cmd.Flags().StringVar(&f.TalosVersion, "talos-version", "", "Talos version; the default is the newest")
-	cmd.Flags().StringVar(&f.Search, "search", "", "part of the name or description")
+	cmd.Flags().StringVar(&f.Search, "search", "", "search names and descriptions")
 }
 
 var schematicDelete = removeCommand{

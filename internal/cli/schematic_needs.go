@@ -45,16 +45,16 @@ func (n schematicNeeds) flags() string {
 
 func (p *program) listSchematicNeeds(n schematicNeeds, where string) {
 	for _, e := range n.extensions {
-		p.Notef("into %s: extension %s", where, e)
+		p.Notef("for %s: extension %s", where, e)
 	}
 	for _, a := range n.kernelArgs {
-		p.Notef("into %s: kernel argument %s", where, a)
+		p.Notef("for %s: kernel argument %s", where, a)
 	}
 }
 
 func (p *program) suggestNewSchematic(n schematicNeeds) {
 	if !n.isEmpty() {
-		p.Notef("to make a new schematic of that: %s", fleet.Command("schematic create", fleet.NamePlaceholder, n.flags()))
+		p.Notef("to create a schematic with these: %s", fleet.Command("schematic create", fleet.NamePlaceholder, n.flags()))
 	}
 }
 
@@ -95,7 +95,7 @@ func (p *program) printSchematicAdditions(n schematicNeeds, l client.LayerRef, i
 	case len(named) > 0:
 		p.listSchematicNeeds(n, "schematic "+strings.Join(named, " and "))
 		for _, name := range named {
-			p.Notef("to add that, for all servers that use it: %s", fleet.Command("schematic update", name, n.flags()))
+			p.Notef("to add these for all servers that use it: %s", fleet.Command("schematic update", name, n.flags()))
 		}
 		if len(named) < len(inUse) {
 			p.Notef("some of the servers have no schematic")
@@ -114,10 +114,10 @@ func (p *program) printSchematicAdditions(n schematicNeeds, l client.LayerRef, i
 func (p *program) suggestUsingSchematic(name string, l client.LayerRef, replaced []string) {
 	instead := ""
 	if len(replaced) > 0 {
-		instead = " in place of " + strings.Join(replaced, " and ")
+		instead = " instead of " + strings.Join(replaced, " and ")
 	}
 	if l.Scope == client.ScopeCluster {
-		p.Notef("to give it to the cluster%s: %s", instead, fleet.Command("cluster update", l.Owner, "--schematic", name))
+		p.Notef("to assign it to the cluster%s: %s", instead, fleet.Command("cluster update", l.Owner, "--schematic", name))
 		return
 	}
 
@@ -125,5 +125,5 @@ func (p *program) suggestUsingSchematic(name string, l client.LayerRef, replaced
 	if l.Scope == client.ScopeServer {
 		server = term.QuoteForShell(l.Owner)
 	}
-	p.Notef("to give it to a server%s: %s", instead, fleet.Command("server assign", server, "--schematic", name))
+	p.Notef("to assign it to a server%s: %s", instead, fleet.Command("server assign", server, "--schematic", name))
 }

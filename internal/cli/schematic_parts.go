@@ -33,23 +33,23 @@ type schematicFlags struct {
 func (p *program) addSchematicFlags(cmd *cobra.Command) *schematicFlags {
 	var o schematicFlags
 	f := cmd.Flags()
-	f.StringVarP(&o.file, "file", "f", "", "file with the customization, - for stdin")
-	f.StringVar(&o.yaml, "yaml", "", "the customization itself")
+	f.StringVarP(&o.file, "file", "f", "", "customization file, - for stdin")
+	f.StringVar(&o.yaml, "yaml", "", "customization as inline YAML")
 	markInputFlags(f, "yaml")
-	f.StringArrayVar(&o.extensions, "extension", nil, "official extension, gvisor or siderolabs/gvisor; may be given several times")
-	f.StringArrayVar(&o.kernelArgs, "kernel-arg", nil, "kernel argument to add, NAME=VALUE; may be given several times")
-	f.StringArrayVar(&o.withoutKernelArgs, "without-kernel-arg", nil, "name of a kernel argument of Talos to leave out; may be given several times")
-	f.StringArrayVar(&o.meta, "meta", nil, "KEY=VALUE or KEY=@FILE to write into META, 0xc=text; may be given several times")
+	f.StringArrayVar(&o.extensions, "extension", nil, "official extension, gvisor or siderolabs/gvisor (repeatable)")
+	f.StringArrayVar(&o.kernelArgs, "kernel-arg", nil, "kernel argument to add, NAME=VALUE (repeatable)")
+	f.StringArrayVar(&o.withoutKernelArgs, "without-kernel-arg", nil, "name of a default Talos kernel argument to omit (repeatable)")
+	f.StringArrayVar(&o.meta, "meta", nil, "KEY=VALUE or KEY=@FILE to write into META, 0xc=text (repeatable)")
 	f.StringVar(&o.overlay, "overlay", "", "overlay for an arm64 board, such as rpi_generic")
-	f.StringVar(&o.overlayImage, "overlay-image", "", "image of the overlay; the default is the factory's")
-	f.StringArrayVar(&o.overlayOptions, "overlay-option", nil, "NAME=VALUE or NAME=@FILE, a value in YAML; may be given several times")
+	f.StringVar(&o.overlayImage, "overlay-image", "", "overlay image; default: the Image Factory's")
+	f.StringArrayVar(&o.overlayOptions, "overlay-option", nil, "NAME=VALUE or NAME=@FILE, a value in YAML (repeatable)")
 	f.StringVar(&o.bootloader, "bootloader", "", "auto, dual-boot, sd-boot or grub")
-	f.StringVar(&o.enrollKeys, "secureboot-enroll-keys", "", "how images for secure boot enrol their keys: off, manual, if-safe or force")
-	f.BoolVar(&o.wellKnownCerts, "secureboot-well-known-certs", false, "enrol Microsoft's certificates too")
-	f.UintVar(&o.sectorSize, "sector-size", 0, "sectors of the disk image, 512 or 4096 bytes")
-	f.StringVar(&o.machineConfig, "machine-config", "", "documents without secrets to build into the image, YAML or @FILE")
-	f.StringVar(&o.talosVersion, "talos-version", "", "Talos version that the extensions and overlays must exist for")
-	f.BoolVar(&o.unchecked, "unchecked", false, "save it even if the factory lacks a part of it, or does not answer")
+	f.StringVar(&o.enrollKeys, "secureboot-enroll-keys", "", "Secure Boot key enrollment: off, manual, if-safe or force")
+	f.BoolVar(&o.wellKnownCerts, "secureboot-well-known-certs", false, "also enroll Microsoft's certificates")
+	f.UintVar(&o.sectorSize, "sector-size", 0, "sector size of the disk image: 512 or 4096 bytes")
+	f.StringVar(&o.machineConfig, "machine-config", "", "config documents to embed in the image, without secrets: YAML or @FILE")
+	f.StringVar(&o.talosVersion, "talos-version", "", "Talos version to check extensions and overlays against")
+	f.BoolVar(&o.unchecked, "unchecked", false, "save even if the Image Factory lacks a part or is unreachable")
 	must(cmd.MarkFlagFilename("file", "yaml", "yml"))
 	p.completeFlag(cmd, "extension", extensionNames)
 	p.completeFlag(cmd, "overlay", overlayNames)
@@ -77,7 +77,7 @@ func (f *schematicFlags) hasYAML(cmd *cobra.Command) bool {
 // read returns the YAML and the parts that the flags describe. parts is nil if no part flag was given.
 func (f *schematicFlags) read(p *program, cmd *cobra.Command) (text string, parts *client.SchematicParts, err error) {
 	if cmd.Flags().Changed("yaml") && cmd.Flags().Changed("file") {
-		return "", nil, &term.UsageError{Text: cmd.CommandPath() + ": give either --file or --yaml", Hint: cmd.UseLine()}
+		return "", nil, &term.UsageError{Text: cmd.CommandPath() + ": specify either --file or --yaml", Hint: cmd.UseLine()}
 	}
 	text = f.yaml
 	if f.file != "" {
@@ -144,7 +144,7 @@ func parseMetaKey(text string) (uint8, error) {
 func (f *schematicFlags) readOverlay(p *program) (*client.Overlay, error) {
 	if f.overlay == "" {
 		if f.overlayImage != "" || len(f.overlayOptions) > 0 {
-			return nil, &term.UsageError{Text: "--overlay is missing: which one are its image and options for?", Hint: "--overlay rpi_generic; talos-manager schematic overlays lists them"}
+			return nil, &term.UsageError{Text: "--overlay is missing: an overlay image or option requires it", Hint: "--overlay rpi_generic; talos-manager schematic overlays lists them"}
 		}
 		return nil, nil
 	}
@@ -221,12 +221,12 @@ type schematicRemoveFlags struct {
 func addSchematicRemoveFlags(cmd *cobra.Command) *schematicRemoveFlags {
 	var o schematicRemoveFlags
 	f := cmd.Flags()
-	f.StringArrayVar(&o.extensions, "remove-extension", nil, "extension to take out; may be given several times")
-	f.StringArrayVar(&o.kernelArgs, "remove-kernel-arg", nil, "kernel argument to take out, NAME=VALUE, or NAME for all of that name; may be given several times")
-	f.StringArrayVar(&o.meta, "remove-meta", nil, "key of META to take out; may be given several times")
-	f.BoolVar(&o.overlay, "remove-overlay", false, "take the overlay out")
-	f.BoolVar(&o.secureBoot, "remove-secureboot", false, "take the settings for secure boot out")
-	f.BoolVar(&o.machineConfig, "remove-machine-config", false, "take the built-in documents out")
+	f.StringArrayVar(&o.extensions, "remove-extension", nil, "extension to remove (repeatable)")
+	f.StringArrayVar(&o.kernelArgs, "remove-kernel-arg", nil, "kernel argument to remove: NAME=VALUE, or NAME for all values (repeatable)")
+	f.StringArrayVar(&o.meta, "remove-meta", nil, "META key to remove (repeatable)")
+	f.BoolVar(&o.overlay, "remove-overlay", false, "remove the overlay")
+	f.BoolVar(&o.secureBoot, "remove-secureboot", false, "remove the Secure Boot settings")
+	f.BoolVar(&o.machineConfig, "remove-machine-config", false, "remove the embedded config documents")
 	return &o
 }
 
@@ -237,7 +237,7 @@ func (f *schematicRemoveFlags) anyGiven() bool {
 // removeFrom removes the parts from v. A part that is not there is an error, because the user must have meant another.
 func (f *schematicRemoveFlags) removeFrom(schematic string, v *client.SchematicParts) error {
 	missing := func(what, name string) error {
-		return &term.UsageError{Text: fmt.Sprintf("schematic update: it has no %s %s", what, name), Hint: "talos-manager schematic show " + schematic + " says what it has"}
+		return &term.UsageError{Text: fmt.Sprintf("schematic update: it has no %s %s", what, name), Hint: "talos-manager schematic show " + schematic + " lists its contents"}
 	}
 	for _, name := range f.extensions {
 		left := slices.DeleteFunc(slices.Clone(v.Extensions), func(existing string) bool { return existing == name || existing == "siderolabs/"+name })

@@ -11,14 +11,14 @@ import (
 
 func (p *program) sealKeyCommand() *cobra.Command {
 	change := &cobra.Command{
-		Use: "change", Short: "Encrypt all secrets with a new key, while the manager runs",
-		Long: `Encrypt all secrets with a new key, while the manager runs.
+		Use: "change", Short: "Re-encrypt all secrets with a new key, without downtime",
+		Long: `Re-encrypt all secrets with a new key while the manager is running.
 
-If the key is in a file and the database is SQLite, the manager makes a new key and writes it into the file. Otherwise
-give the manager both keys, the new one first (NEW,OLD), and run this command: it encrypts with the first key.
+With SQLite and a key file, the manager generates the new key and writes it to the file. Otherwise, configure both keys,
+the new one first (NEW,OLD), and run this command: it encrypts with the first key.
 
-All replicas must know the new key before one of them uses it. Put it last for all of them (OLD,NEW), then first for all of them (NEW,OLD), then run
-this command. If the keys are in SEAL_KEY, restart all managers after each change.
+All replicas must have the new key before any of them uses it. Configure OLD,NEW on all replicas, then NEW,OLD, and then
+run this command. If the keys are in SEAL_KEY, restart all replicas after each change.
 
 Earlier backups need the old key: keep it as long as you keep them.`,
 		Example: "  talos-manager seal-key change", Args: expectArgs(),
@@ -30,9 +30,9 @@ Earlier backups need the old key: keep it as long as you keep them.`,
 			p.Notef("%d secrets are encrypted with the new key %s: keep a copy of %s elsewhere", k.Sealed, k.ID, k.Place)
 			return p.show(k, func(t *term.Table) {
 				t.Field("key", k.ID)
-				t.Field("is in", k.Place)
+				t.Field("location", k.Place)
 			})
 		}),
 	}
-	return p.newGroupCommand("seal-key", "The encryption key of the secrets in the database", "", change)
+	return p.newGroupCommand("seal-key", "Rotate the key that encrypts secrets in the database", "", change)
 }

@@ -133,15 +133,15 @@ func fetchNodeLabels(ctx context.Context, c *client.Client, servers []client.Ser
 		problem := h.Kubernetes.Problem
 		for _, n := range h.Kubernetes.Nodes {
 			if len(n.Labels) == 0 { // the kubelet gives each node some
-				problem = "the manager is too old to tell them"
+				problem = "the manager is too old to report them"
 			}
 			if n.Server != nil {
 				byServer[n.Server.ID] = n.Labels
 			}
 		}
 		if problem != "" {
-			return nil, fleet.Errorf(fleet.Unavailable, "read the labels of the nodes of cluster %s: %s", cluster.Name, problem).
-				WithHint("name another cluster with --cluster, or select only by role, location and product")
+			return nil, fleet.Errorf(fleet.Unavailable, "read node labels in cluster %s: %s", cluster.Name, problem).
+				WithHint("specify another cluster with --cluster, or select only by role, location and product")
 		}
 	}
 	return byServer, nil

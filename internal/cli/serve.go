@@ -30,12 +30,12 @@ func (p *program) serveCommand() *cobra.Command {
 	var file string
 	var accept bool
 	cmd := &cobra.Command{
-		Use: "serve", Short: "Start a manager",
-		Long: `Start a manager. It needs no setting: it prints a link that logs you in once and leads to your first cluster. If the
-database has records, or HOST, a password or DATABASE_URL is set, it prints the link only to a terminal.
+		Use: "serve", Short: "Run the manager: console and REST API",
+		Long: `Run the manager. No configuration is required: it prints a single-use login link that leads to your first
+cluster. If the database has records, or HOST, a password or DATABASE_URL is set, the link is printed only to a
+terminal.
 
-You can give each setting as a flag, as an environment variable or in a file (--config). Flags win over variables, and
-variables over the file.`,
+Each setting can be a flag, an environment variable or an entry in the --config file, in that order of precedence.`,
 		Example: `  talos-manager serve
   talos-manager serve --listen 127.0.0.1:8080 --host manager.example.com
   talos-manager serve --config talos-manager.yaml --log-format json`,
@@ -43,7 +43,7 @@ variables over the file.`,
 	}
 	addSettingFlags(cmd, &file)
 	f := cmd.Flags()
-	f.BoolVar(&accept, "accept-database", false, "start even with an empty database, or an older one than this manager had before")
+	f.BoolVar(&accept, "accept-database", false, "start even if the database is empty, or older than the one last used")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		settings, err := app.Read(givenSettingFlags(f), os.Getenv, file)
 		if err != nil {
@@ -109,7 +109,7 @@ func (p *program) serve(ctx context.Context, s app.Settings) error {
 
 func describeDataLocation(s app.Settings) string {
 	if s.DatabaseURL != "" {
-		return "the database of DATABASE_URL"
+		return "the database at DATABASE_URL"
 	}
 	if dir, err := filepath.Abs(s.DataDir); err == nil {
 		return dir

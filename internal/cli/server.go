@@ -14,10 +14,11 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 )
 
 func (p *program) serverCommand() *cobra.Command {
-	return p.newGroupCommand("server", "Servers: list, assign, install, upgrade, reboot", "", append(p.verbCommands("server"),
+	return p.newGroupCommand("server", "Install, upgrade, drain, reboot and remove servers", "", append(p.verbCommands("server"),
 		p.serverList(), serverShow.build(p), p.serverEdit(), p.serverSync(), p.serverRename(), p.serverVSwitch(),
 		p.serverAssign(), p.serverAdopt(), p.serverAccept(), p.serverRescue(), p.serverSSH(), p.serverBoot(),
 		p.serverInstall(), p.serverAdd(), p.serverProbe(), p.serverMove(), serverRemove.build(p),
@@ -29,15 +30,19 @@ func (p *program) serverList() *cobra.Command {
 	var selector selectorFlag
 	cmd := &cobra.Command{
 		Use: "list [SERVER...]", Aliases: []string{"ls"}, Short: "List servers",
-		Example: "  talos-manager server list --cluster prod\n  talos-manager server list --state known --search ax41 --sort=-created\n  talos-manager server list --problem uuid --location FSN1-DC8\n  talos-manager server list -l role=worker,tier=db -o name",
+		Example: "  talos-manager server list --cluster prod\n  talos-manager server list --state unassigned --search ax41 --sort=-created\n  talos-manager server list --problem uuid --location FSN1-DC8\n  talos-manager server list -l role=worker,tier=db -o name",
 		Args:    expectArgs("[SERVER]..."), ValidArgsFunction: p.completeArgs(serverNames, true),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, names []string) error {
+			f := withReleasedStates(f)
 			list := func(ctx context.Context) (client.List[client.Server], error) { return selector.listServers(ctx, c, f) }
 			l, v, err := listOrGet(ctx, p, names, list, c.Server)
+			if e, ok := errors.AsType[*client.Error](err); ok && e.Kind == client.Invalid && len(f.States) > 0 {
+				e.Hint += "\nTo filter by the STATE column, use --condition: " + strings.Join(conditionCodes, ", ")
+			}
 			if err != nil {
 				return err
 			}
-			p.noteIfNoMatch(len(l.Items), "servers", "talos-manager server sync reads them from the accounts")
+			p.noteIfNoMatch(len(l.Items), "servers", "sync them from your accounts: talos-manager server sync")
 			if err := p.show(v, func(t *term.Table) { writeServerTable(t, l.Items) }); err != nil {
 				return err
 			}
@@ -48,23 +53,23 @@ func (p *program) serverList() *cobra.Command {
 		}),
 	}
 	fs := cmd.Flags()
-	fs.StringVar(&f.Account, "account", "", "only servers of this account")
-	fs.StringVar(&f.Cluster, "cluster", "", "only servers of this cluster")
-	fs.BoolVar(&f.Unassigned, "unassigned", false, "only servers without a cluster")
-	fs.StringSliceVar(&f.States, "state", nil, "only servers in these states: known, installing, configured, ready, unhealthy, broken")
-	fs.StringSliceVar(&f.Conditions, "condition", nil, "only servers in these conditions: "+strings.Join(conditionCodes, ", "))
-	fs.StringVar(&f.Role, "role", "", "only servers with this role: controlplane or worker")
-	fs.StringVar(&f.Location, "location", "", "only servers at this location: FSN1-DC8, fsn1, …")
-	fs.StringVar(&f.Problem, "problem", "", "only servers with this problem: uuid (missing, placeholder or duplicate), gone (missing or cancelled, but in a cluster), draft, config (its node differs from its settings) or reboot (changes wait for a reboot)")
-	fs.StringVar(&f.Search, "search", "", "only servers with this text in name, address, product, location or number")
-	fs.BoolVar(&f.Missing, "missing", false, "also servers that their accounts no longer list")
+	fs.StringVar(&f.Account, "account", "", "filter by account")
+	fs.StringVar(&f.Cluster, "cluster", "", "filter by cluster")
+	fs.BoolVar(&f.Unassigned, "unassigned", false, "only unassigned servers")
+	fs.StringSliceVar(&f.States, "state", nil, "filter by lifecycle state ("+strings.Join(serverStates, ", ")+"), or as --condition")
+	fs.StringSliceVar(&f.Conditions, "condition", nil, "filter by the STATE column: "+strings.Join(conditionCodes, ", "))
+	fs.StringVar(&f.Role, "role", "", "filter by role: controlplane or worker")
+	fs.StringVar(&f.Location, "location", "", "filter by location: FSN1-DC8, fsn1, …")
+	fs.StringVar(&f.Problem, "problem", "", "filter by problem: uuid (missing, placeholder or duplicate), gone (missing or cancelled, but in a cluster), draft, config (config drift) or reboot (reboot pending)")
+	fs.StringVar(&f.Search, "search", "", "search name, address, product, location and number")
+	fs.BoolVar(&f.Missing, "missing", false, "include servers that their accounts no longer list")
 	fs.StringVar(&f.Sort, "sort", "", "name, hostname, product, location, state, power, role, private, cores, memory, disks, seen or created; a leading - reverses the order")
-	fs.IntVar(&f.Limit, "limit", 0, "maximum number; 0 is all")
-	fs.IntVar(&f.Offset, "offset", 0, "skip this many")
-	selector.addTo(cmd, "only servers that match, as in kubectl: role=worker,tier!=db. The keys are role, location, product and the Kubernetes labels of nodes")
+	fs.IntVar(&f.Limit, "limit", 0, "maximum number of servers; 0 for all")
+	fs.IntVar(&f.Offset, "offset", 0, "number of servers to skip")
+	selector.addTo(cmd, "label selector, as in kubectl: role=worker,tier!=db. Keys are role, location, product and Kubernetes node labels")
 	p.completeFlag(cmd, "account", accountNames)
 	p.completeFlag(cmd, "cluster", clusterNames)
-	completeFlagValues(cmd, "state", "known", "installing", "configured", "ready", "unhealthy", "broken")
+	completeFlagValues(cmd, "state", serverStates...)
 	completeFlagValues(cmd, "condition", conditionCodes...)
 	completeFlagValues(cmd, "problem", client.ProblemUUID, client.ProblemGone, client.ProblemDraft, client.ProblemConfig, client.ProblemReboot)
 	completeFlagValues(cmd, "role", client.ControlPlane, client.Worker)
@@ -97,7 +102,8 @@ func writeServerTable(t *term.Table, all []client.Server) {
 		if a := s.Assignment; a != nil {
 			cluster, role = a.Cluster.Name, a.Role
 		}
-		row(s.Name, serverState(s), cluster, role, s.NodeName(), s.Address(), s.Product, s.Location, s.Power, s.Account.Name, s.TalosVersion, s.KubernetesVersion, s.ID, currentActivity(s, t))
+		state := cmp.Or(conditionWord(t, s.Condition), s.State)
+		row(s.Name, state, cluster, role, s.NodeName(), s.Address(), s.Product, s.Location, s.Power, s.Account.Name, s.TalosVersion, s.KubernetesVersion, s.ID, currentActivity(s, t))
 		t.Name(s.Arg())
 	}
 }
@@ -106,11 +112,11 @@ func writeServerTable(t *term.Table, all []client.Server) {
 func currentActivity(s client.Server, t *term.Table) string {
 	switch {
 	case s.Operation != nil && s.Operation.Step != "":
-		return s.Operation.Step
+		return t.Label(s.Operation.Step, verb.StepTitle(s.Operation.Step))
 	case s.Operation != nil:
 		return s.Operation.Kind + " " + s.Operation.State
 	case s.Condition != nil && (s.Condition.Level == "broken" || s.Condition.Code == "stopped" || s.Condition.Code == "in-rescue") && !s.Condition.Since.IsZero():
-		return "since " + t.Age(s.Condition.Since)
+		return t.Label("since ", "for ") + t.Age(s.Condition.Since)
 	case !s.MissingSince.IsZero():
 		return "missing for " + t.Age(s.MissingSince)
 	case s.Cancelled:
@@ -123,7 +129,7 @@ func currentActivity(s client.Server, t *term.Table) string {
 
 var serverShow = showCommand[client.Server]{
 	Use:     "show SERVER",
-	Short:   "Show all details of a server",
+	Short:   "Show a server's details",
 	Example: "  talos-manager server show worker-1",
 	Names:   serverNames,
 	Get:     (*client.Client).Server,
@@ -137,22 +143,22 @@ func writeServerDetails(t *term.Table, s client.Server) {
 	t.Field("product", strings.Join(strings.Fields(s.Product+" "+s.Location+" "+s.Architecture), ", "))
 	t.Field("state", cmp.Or(formatCondition(t, s.Condition), s.State))
 	if r := s.ConfigRequest; r != nil {
-		t.Field("asks for a config", t.Ago(r.At)+", and got none. "+r.Hint)
+		t.Field("config requested", t.Ago(r.At)+", but not served. "+r.Hint)
 	}
 	if s.Differs > 0 {
-		t.Field("not applied", fmt.Sprintf("%d of its settings, since %s: talos-manager plan %s --running", s.Differs, t.Ago(s.DiffersSince), s.Arg()))
+		t.Field("config drift", fmt.Sprintf("%d of its fields, since %s: talos-manager plan %s --running", s.Differs, t.Ago(s.DiffersSince), s.Arg()))
 	}
 	if u := s.Upgrade; u != nil {
 		t.Field("image", strings.TrimPrefix(u.Text, s.Name+" ")+": "+u.Command)
 	}
 	if s.Trial != nil {
-		t.Field("tries", describeTrial(s))
+		t.Field("try mode", describeTrial(s))
 	}
 	if w := s.AtReboot; w != nil {
-		t.Field("waits for a reboot", fmt.Sprintf("%s, since %s: talos-manager server reboot %s", fleet.JoinTruncated(w.Settings, 3), t.Ago(w.Since), s.Arg()))
+		t.Field("reboot pending", fmt.Sprintf("%s, since %s: talos-manager server reboot %s", fleet.JoinTruncated(w.Settings, 3), t.Ago(w.Since), s.Arg()))
 	}
 	t.Field("power", s.Power)
-	t.Field("provider says", s.Status)
+	t.Field("provider status", s.Status)
 	t.Field("IPv4", s.IPv4)
 	t.Field("IPv6", s.IPv6)
 	t.Field("vSwitch", term.RefName(s.VSwitch))
@@ -161,7 +167,7 @@ func writeServerDetails(t *term.Table, s client.Server) {
 	if s.Provider == string(fleet.Manual) { // it appears in no listing
 		t.Field("added", t.Ago(s.CreatedAt))
 	} else {
-		t.Field("seen", t.Ago(s.SeenAt))
+		t.Field("last seen", t.Ago(s.SeenAt))
 	}
 	t.Field("missing since", t.Ago(s.MissingSince))
 
@@ -182,7 +188,7 @@ func writeServerDetails(t *term.Table, s client.Server) {
 	}
 
 	if o := s.Operation; o != nil {
-		t.Field("operation", strings.TrimSpace(o.ID+" "+o.Kind+" "+o.State+" "+o.Step))
+		t.Field("operation", strings.TrimSpace(o.ID+" "+o.Kind+" "+stateLabel(o.State)+" "+verb.StepTitle(o.Step)))
 	}
 	writeFacts(t, s)
 }
@@ -190,8 +196,8 @@ func writeServerDetails(t *term.Table, s client.Server) {
 func (p *program) serverSync() *cobra.Command {
 	var account string
 	cmd := &cobra.Command{
-		Use: "sync", Short: "Read the servers of all accounts now",
-		Long:    "Read the servers of all accounts now. The manager also does this every few minutes. If an account no longer lists a server, the\nserver is marked as missing, and never removed.",
+		Use: "sync", Short: "Sync the server list from all accounts now",
+		Long:    "Sync the server list from all accounts now. The manager also does this every few minutes. A server that its account\nno longer lists is marked as missing, but never removed.",
 		Example: "  talos-manager server sync\n  talos-manager server sync --account robot", Args: expectArgs(),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			l := client.List[client.Synced]{Items: []client.Synced{}}
@@ -222,7 +228,7 @@ func (p *program) serverSync() *cobra.Command {
 }
 
 func writeSyncTable(t *term.Table, all []client.Synced) {
-	t.Header("ACCOUNT", "ADDED", "CHANGED", "BACK", "MISSING")
+	t.Header("ACCOUNT", "ADDED", "CHANGED", "RETURNED", "MISSING")
 	for _, s := range all {
 		if s.Error != nil {
 			t.Row(s.Account.Name, "failed")
@@ -241,7 +247,7 @@ func formatCountWithNames(all []string) string {
 
 func (p *program) serverRename() *cobra.Command {
 	return &cobra.Command{
-		Use: "rename SERVER NAME", Short: "Change the name of a server at its provider", Example: "  talos-manager server rename 321321 worker-7", Args: expectArgs("SERVER", "NAME"),
+		Use: "rename SERVER NAME", Short: "Rename a server at its provider", Example: "  talos-manager server rename 321321 worker-7", Args: expectArgs("SERVER", "NAME"),
 		ValidArgsFunction: p.completeArgs(serverNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			s, err := c.ChangeServer(ctx, args[0], client.ServerChange{Name: &args[1]})
@@ -256,8 +262,8 @@ func (p *program) serverRename() *cobra.Command {
 
 func (p *program) serverVSwitch() *cobra.Command {
 	return &cobra.Command{
-		Use: "vswitch SERVER VSWITCH", Short: "Move a dedicated server into a vSwitch, or out of all",
-		Long:    "Move a dedicated server into a vSwitch; none removes it from all. Robot needs one or two minutes.",
+		Use: "vswitch SERVER VSWITCH", Short: "Attach a dedicated server to a vSwitch, or detach it",
+		Long:    "Move a dedicated (bare metal) server into a vSwitch; none detaches it from all. This takes Robot a minute or two.",
 		Example: "  talos-manager vswitch list\n  talos-manager server vswitch worker-7 VSWITCH-ID", Args: expectArgs("SERVER", "VSWITCH"),
 		ValidArgsFunction: p.completePositional(serverNames, vswitchIDsAndNone),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -276,7 +282,7 @@ func (p *program) serverVSwitch() *cobra.Command {
 }
 
 func (p *program) vswitchCommand() *cobra.Command {
-	return p.newGroupCommand("vswitch", "vSwitches: private networks of dedicated servers", "", vswitchList.build(p))
+	return p.newGroupCommand("vswitch", "List vSwitches: private networks for bare metal servers", "", vswitchList.build(p))
 }
 
 var vswitchList = listCommand[client.VSwitch]{
@@ -296,7 +302,7 @@ var vswitchList = listCommand[client.VSwitch]{
 }
 
 func (p *program) sshKeyCommand() *cobra.Command {
-	return p.newGroupCommand("ssh-key", "The SSH key for rescue systems", "",
+	return p.newGroupCommand("ssh-key", "Show the SSH key for rescue systems", "",
 		&cobra.Command{
 			Use: "show", Short: "Show the public key", Example: "  talos-manager ssh-key show >> ~/.ssh/authorized_keys", Args: expectArgs(),
 			RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {

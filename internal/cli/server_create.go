@@ -26,11 +26,11 @@ type createCommand struct {
 func (p *program) serverCreate() *cobra.Command {
 	f := &createCommand{program: p, wait: waitFlags{single: true}}
 	cmd := &cobra.Command{
-		Use: "create", Short: "Create Cloud servers, and make them nodes of a cluster",
-		Long: `Order Hetzner Cloud servers, install Talos on them, and join them to a cluster. They cost money until you destroy them.
-The command names the sum a month at today's prices, and asks before it orders anything. Without a terminal, it needs --yes.
-The servers are spread over the locations. If one is sold out, the others are tried, unless they cost more.
-The new orders replace the cluster's unfilled orders of the same role. Nothing is ordered if an install would be refused.`,
+		Use: "create", Short: "Create Cloud servers and join them to a cluster",
+		Long: `Order Hetzner Cloud servers, install Talos, and join them to a cluster. They are billed until you destroy
+them. The command shows the monthly cost and asks for confirmation first; without a terminal, pass --yes. Servers are
+spread across the locations. If one is sold out, the others are tried unless they cost more. New orders replace the
+cluster's unfilled orders for the same role. Nothing is ordered if an install would be refused.`,
 		Example: `  talos-manager server create --type cpx32 --location fsn1 --count 3 --wait
   talos-manager server create --cluster prod --role controlplane --type cpx22 --location fsn1,nbg1 --count 2 --dry-run
   talos-manager server create --type cax21 --location hel1 --name ci --yes --max-monthly 20`,
@@ -38,16 +38,16 @@ The new orders replace the cluster's unfilled orders of the same role. Nothing i
 	}
 
 	fs := cmd.Flags()
-	fs.StringVar(&f.request.Type, "type", "", "server type, like cpx32; server types lists them")
-	fs.StringSliceVar(&f.request.Locations, "location", nil, "one or more locations, like fsn1,nbg1")
-	fs.IntVar(&f.count, "count", 1, "how many servers, at most 100")
-	fs.StringVar(&f.request.Cluster, "cluster", "", "the cluster that they join; default: the only one")
-	fs.StringVar(&f.role, "role", client.Worker, "role of their nodes: controlplane or worker")
-	fs.StringVar(&f.request.Account, "account", "", "the Cloud project that pays; default: the only one")
+	fs.StringVar(&f.request.Type, "type", "", "server type, such as cpx32; see \"server types\"")
+	fs.StringSliceVar(&f.request.Locations, "location", nil, "one or more locations, such as fsn1,nbg1")
+	fs.IntVar(&f.count, "count", 1, "number of servers, at most 100")
+	fs.StringVar(&f.request.Cluster, "cluster", "", "cluster to join; default: the only one")
+	fs.StringVar(&f.role, "role", client.Worker, "node role: controlplane or worker")
+	fs.StringVar(&f.request.Account, "account", "", "Cloud project to bill; default: the only one")
 	fs.StringVar(&f.request.Name, "name", "", "name them NAME-1, NAME-2 and so on; default: CLUSTER-worker or CLUSTER-control-plane")
-	fs.StringVar(&f.maxMonthly, "max-monthly", "", "order nothing if the net sum a month is higher than this, in the account's currency")
-	fs.BoolVarP(&f.confirmed, "yes", "y", false, "agree to today's sum without being asked")
-	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only show the servers and their sum")
+	fs.StringVar(&f.maxMonthly, "max-monthly", "", "order nothing if the net monthly cost exceeds this, in the account's currency")
+	fs.BoolVarP(&f.confirmed, "yes", "y", false, "accept the monthly cost without confirmation")
+	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only show the servers and their monthly cost")
 	f.wait.addFlags(cmd)
 
 	p.completeFlag(cmd, "type", serverTypeNames(&f.request.Account))
@@ -89,7 +89,7 @@ func (f *createCommand) completeRequest() error {
 		return &term.UsageError{Text: "server create: --type is missing", Hint: "to list the types: talos-manager server types"}
 	}
 	if limit, err := strconv.ParseFloat(f.maxMonthly, 64); f.maxMonthly != "" && (err != nil || !(limit > 0)) {
-		return &term.UsageError{Text: fmt.Sprintf("server create: --max-monthly %q is no amount", f.maxMonthly), Hint: "write a number, like 120 or 107.97"}
+		return &term.UsageError{Text: fmt.Sprintf("server create: --max-monthly %q is not an amount", f.maxMonthly), Hint: "use a number, such as 120 or 107.97"}
 	}
 	switch f.role {
 	case client.ControlPlane:
@@ -106,7 +106,7 @@ func (f *createCommand) checkMaxMonthly(q client.Quote) error {
 	if f.maxMonthly == "" || !fleet.Price(q.Monthly).Exceeds(fleet.Price{Net: f.maxMonthly, Currency: q.Monthly.Currency}) {
 		return nil
 	}
-	return fleet.Errorf(fleet.Refused, "%s %s net a month is more than --max-monthly %s: nothing was ordered", q.Monthly.Net, q.Monthly.Currency, f.maxMonthly)
+	return fleet.Errorf(fleet.Refused, "%s %s net per month exceeds --max-monthly %s: nothing was ordered", q.Monthly.Net, q.Monthly.Currency, f.maxMonthly)
 }
 
 // confirm names the sum, also with --yes, and asks.
@@ -120,13 +120,13 @@ func (f *createCommand) confirm(ctx context.Context, q client.Quote) error {
 		return err
 	}
 	if !f.IsInteractive() {
-		return fleet.Errorf(fleet.Refused, "nobody is at a terminal to agree to this sum: nothing was ordered").WithHint("add --yes if you want that")
+		return fleet.Errorf(fleet.Refused, "confirmation required for this cost, but there is no terminal: nothing was ordered").WithHint("add --yes to confirm")
 	}
 	return f.ConfirmYes(ctx, "Order "+fleet.FormatCount(len(q.Servers), "server")+"?")
 }
 
 func writeServersQuote(t *term.Table, q client.Quote) {
-	t.Row("NAME", "ROLE", "TYPE", "LOCATION", q.Monthly.Currency+" NET A MONTH")
+	t.Row("NAME", "ROLE", "TYPE", "LOCATION", q.Monthly.Currency+" NET/MONTH")
 	for _, s := range q.Servers {
 		t.Row(s.Name, s.Role, s.Type, s.Location, s.Monthly.Net)
 	}
@@ -137,5 +137,5 @@ func writeServersQuote(t *term.Table, q client.Quote) {
 		}
 	}
 	fmt.Fprintf(t, "For cluster %s, billed to account %s, with IPv4 addresses.\n", q.Cluster, q.Account)
-	fmt.Fprintf(t, "Together %s a month, at today's prices.\n", term.StripControlChars(fleet.Price(q.Monthly).String()))
+	fmt.Fprintf(t, "Total: %s per month at current prices.\n", term.StripControlChars(fleet.Price(q.Monthly).String()))
 }

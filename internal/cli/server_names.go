@@ -74,7 +74,7 @@ func resolveServers(ctx context.Context, c *client.Client, cluster string, names
 
 // askWhichServer lists the servers that a name means, and returns the ID of the chosen one.
 func (p *program) askWhichServer(ctx context.Context, r client.ResolvedName) (string, error) {
-	p.Notef("%q means more than one server:", r.Name)
+	p.Notef("%q matches more than one server:", r.Name)
 	t := term.NewTable(p.Err)
 	t.Width = 0 // any column may be the one that tells them apart
 	t.Row("#", "SERVER", "NODE", "CLUSTER", "ADDRESS", "STATE")
@@ -91,7 +91,7 @@ func (p *program) askWhichServer(ctx context.Context, r client.ResolvedName) (st
 	}
 	n, err := strconv.Atoi(answer)
 	if err != nil || n < 1 || n > len(r.Servers) {
-		return "", &term.UsageError{Text: fmt.Sprintf("%q is no number of the list: nothing was done", answer), Hint: "answer with the number in the first column"}
+		return "", &term.UsageError{Text: fmt.Sprintf("%q is not a number in the list: nothing was done", answer), Hint: "enter a number from the first column"}
 	}
 	return r.Servers[n-1].ID, nil
 }

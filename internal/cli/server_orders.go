@@ -30,8 +30,8 @@ may exist, "created" once it does, and "joined" when that server is a node.`,
 			return p.show(l, func(t *term.Table) { writeOrders(t, l.Items) })
 		}),
 	}
-	cmd.Flags().StringVar(&cluster, "cluster", "", "only the orders of this cluster")
-	cmd.Flags().StringVar(&drop, "drop", "", "give up the order with this name")
+	cmd.Flags().StringVar(&cluster, "cluster", "", "filter by cluster")
+	cmd.Flags().StringVar(&drop, "drop", "", "cancel the order with this name")
 	cmd.MarkFlagsMutuallyExclusive("cluster", "drop")
 	p.completeFlag(cmd, "cluster", clusterNames)
 	p.completeFlag(cmd, "drop", func(ctx context.Context, c *client.Client) ([]string, error) {
@@ -47,7 +47,7 @@ func (p *program) dropOrder(ctx context.Context, c *client.Client, ref string) e
 		return err
 	}
 	if order.ProviderID != "" {
-		p.Notef("note: server %s stays at Hetzner, and costs money until somebody deletes it", order.Name)
+		p.Notef("note: server %s remains at Hetzner, and is billed until you delete it", order.Name)
 	}
 	return p.show(order, func(t *term.Table) { writeOrders(t, []client.Order{order}) })
 }
@@ -58,7 +58,7 @@ func writeOrders(t *term.Table, all []client.Order) {
 		if !o.RetryAt.IsZero() && o.State != "dropped" {
 			o.Problem += "; next try in " + term.FormatDuration(max(o.RetryAt.Sub(t.Now), time.Second))
 		}
-		t.Row(o.Name, o.State, o.Cluster, o.Type, o.Location, t.Age(o.CreatedAt), o.Problem)
+		t.Row(o.Name, t.Label(o.State, stateLabel(o.State)), o.Cluster, o.Type, o.Location, t.Age(o.CreatedAt), o.Problem)
 		t.Name(o.Name)
 	}
 }

@@ -19,9 +19,9 @@ import (
 func (p *program) serverTypes() *cobra.Command {
 	var account, location string
 	cmd := &cobra.Command{
-		Use: "types", Short: "List the types of Cloud servers, with today's prices",
-		Long: `List the Hetzner Cloud server types, and what one server costs a month with its IPv4 address, without VAT.
-A * marks a location in which Hetzner says that the type is sold out. That is only a hint: orders often work all the same.`,
+		Use: "types", Short: "List Cloud server types and current prices",
+		Long: `List Hetzner Cloud server types with their monthly cost, including an IPv4 address and excluding VAT. A *
+marks locations where Hetzner reports the type as sold out. Orders there often succeed anyway.`,
 		Example: "  talos-manager server types\n  talos-manager server types --location fsn1",
 		Args:    expectArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
@@ -30,7 +30,7 @@ A * marks a location in which Hetzner says that the type is sold out. That is on
 				return err
 			}
 			if all := catalogLocations(catalog, ""); location != "" && !slices.Contains(all, location) {
-				return fleet.Errorf(fleet.Invalid, "Hetzner sells nothing in %q", location).WithHint("the locations are %s", strings.Join(all, ", "))
+				return fleet.Errorf(fleet.Invalid, "no server types are available in %q", location).WithHint("available locations: %s", strings.Join(all, ", "))
 			}
 			if location != "" {
 				catalog.Types = keepOffersIn(catalog.Types, location)
@@ -38,8 +38,8 @@ A * marks a location in which Hetzner says that the type is sold out. That is on
 			return p.show(catalog, func(t *term.Table) { writeServerTypes(t, catalog.Types) })
 		}),
 	}
-	cmd.Flags().StringVar(&account, "account", "", "the Cloud project whose prices count; default: the only one")
-	cmd.Flags().StringVar(&location, "location", "", "only the types that are sold in this location")
+	cmd.Flags().StringVar(&account, "account", "", "Cloud project to show prices for; default: the only one")
+	cmd.Flags().StringVar(&location, "location", "", "filter by location")
 	p.completeFlag(cmd, "account", accountNames)
 	p.completeFlag(cmd, "location", offeredLocations(&account, new(string)))
 	return cmd
@@ -73,7 +73,7 @@ func writeServerTypes(t *term.Table, types []client.ServerType) {
 
 		cores := strconv.Itoa(v.Cores)
 		if v.Dedicated {
-			cores += " own"
+			cores += t.Label(" own", " dedicated")
 		}
 		for _, price := range prices {
 			t.Row(v.Name, v.Architecture, cores, fmt.Sprintf("%g GB", v.MemoryGB), fmt.Sprintf("%d GB", v.DiskGB), price.Net+" "+price.Currency, strings.Join(locations[price], ","))
@@ -81,7 +81,7 @@ func writeServerTypes(t *term.Table, types []client.ServerType) {
 		}
 	}
 	if anySoldOut {
-		fmt.Fprintln(t, "\n* Hetzner says sold out. Orders often work all the same.")
+		fmt.Fprintln(t, "\n* Reported as sold out. Orders often succeed anyway.")
 	}
 }
 
@@ -90,7 +90,7 @@ func serverTypeNames(account *string) nameLister {
 	return func(ctx context.Context, c *client.Client) ([]string, error) {
 		catalog, err := c.Catalog(ctx, *account)
 		return lists.Map(catalog.Types, func(t client.ServerType) string {
-			return cobra.CompletionWithDesc(t.Name, fmt.Sprintf("%d cores, %g GB, %s", t.Cores, t.MemoryGB, t.Architecture))
+			return cobra.CompletionWithDesc(t.Name, fmt.Sprintf("%d vCPUs, %g GB, %s", t.Cores, t.MemoryGB, t.Architecture))
 		}), err
 	}
 }

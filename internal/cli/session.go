@@ -10,21 +10,21 @@ import (
 )
 
 func (p *program) sessionCommand() *cobra.Command {
-	return p.newGroupCommand("session", "Logins of people in their browsers", "", p.sessionList(), p.sessionEnd())
+	return p.newGroupCommand("session", "List and revoke console sessions", "", p.sessionList(), p.sessionEnd())
 }
 
 func (p *program) sessionList() *cobra.Command {
 	var person string
 	cmd := &cobra.Command{
-		Use: "list", Aliases: []string{"ls"}, Short: "List your sessions; for administrators, those of all people",
-		Long:    "List your sessions. Administrators see those of all people. The sessions of admin are not stored, so they cannot be listed.",
+		Use: "list", Aliases: []string{"ls"}, Short: "List your sessions; administrators see all",
+		Long:    "List your sessions. Administrators see all users' sessions. The built-in admin's sessions are not stored, so they are not listed.",
 		Example: "  talos-manager session list\n  talos-manager session list --user anna", Args: expectArgs(),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			l, err := c.Sessions(ctx, person)
 			if err != nil {
 				return err
 			}
-			p.NoteIfEmpty(len(l.Items), "sessions", "those of admin are never listed")
+			p.NoteIfEmpty(len(l.Items), "sessions", "the built-in admin's sessions are never listed")
 			return p.show(l, func(t *term.Table) {
 				t.Header("ID", "PERSON", "BROWSER", "FROM", "AGE", "USED")
 				for _, s := range l.Items {
@@ -33,7 +33,7 @@ func (p *program) sessionList() *cobra.Command {
 			})
 		}),
 	}
-	cmd.Flags().StringVar(&person, "user", "", "only the sessions of this person")
+	cmd.Flags().StringVar(&person, "user", "", "filter by user")
 	p.completeFlag(cmd, "user", personNames)
 	return cmd
 }
@@ -41,27 +41,27 @@ func (p *program) sessionList() *cobra.Command {
 func (p *program) sessionEnd() *cobra.Command {
 	var person string
 	cmd := &cobra.Command{
-		Use: "revoke [ID]", Short: "End a session, or all of a person",
+		Use: "revoke [ID]", Short: "Revoke a session, or all of a user's sessions",
 		Example: "  talos-manager session revoke 3f2a9c01b7de\n  talos-manager session revoke --user anna", Args: expectArgs("[ID]"),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if (person == "") == (len(args) == 0) {
-				return &term.UsageError{Text: "session revoke: which sessions?", Hint: "give either an ID, or --user NAME"}
+				return &term.UsageError{Text: "session revoke: specify which sessions to revoke", Hint: "pass either an ID or --user NAME"}
 			}
 			if person != "" {
 				if err := c.EndSessions(ctx, person); err != nil {
 					return err
 				}
-				p.Notef("all sessions of %s ended", person)
+				p.Notef("all sessions of %s revoked", person)
 				return nil
 			}
 			if err := c.EndSession(ctx, args[0]); err != nil {
 				return err
 			}
-			p.Notef("session %s ended", args[0])
+			p.Notef("session %s revoked", args[0])
 			return nil
 		}),
 	}
-	cmd.Flags().StringVar(&person, "user", "", "end all sessions of this person, or of admin")
+	cmd.Flags().StringVar(&person, "user", "", "revoke all sessions of this user, or of admin")
 	p.completeFlag(cmd, "user", personNames)
 	return cmd
 }

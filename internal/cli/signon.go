@@ -28,17 +28,17 @@ To set up SSO, register a client at your provider, and start the manager with --
 }
 
 func (p *program) groupCommand() *cobra.Command {
-	return p.newGroupCommand("group", "Roles for the groups of single sign-on", `A person who logs in by single sign-on has the roles of all their groups, and those that an administrator gave them.`,
+	return p.newGroupCommand("group", "Map SSO groups to roles", `An SSO user has the roles of all their groups, plus any that an administrator granted directly.`,
 		p.groupSet(), groupList.build(p), groupRemove.build(p))
 }
 
 func (p *program) groupSet() *cobra.Command {
 	var change client.GroupChange
 	cmd := &cobra.Command{
-		Use: "set NAME --role ROLE", Short: "Give a role to the members of a group",
-		Long: `Give a role to the members of a group. It replaces the group's role in those clusters, or its role everywhere; other roles
-stay. The role none takes one away. It counts at once. Write the name exactly as the provider sends it. You cannot give more
-than you have.`,
+		Use: "set NAME --role ROLE", Short: "Grant a role to a group's members",
+		Long: `Grant a role to a group's members, effective immediately. It replaces the group's global role, or its role
+in the specified clusters; other roles are kept. "none" revokes a role. NAME must match exactly what the provider sends.
+You cannot grant permissions that you do not have.`,
 		Example: `  talos-manager sso group set developers --role reader
   talos-manager sso group set developers --role operator --cluster staging
   talos-manager sso group set /platform --role administrator --allow-secrets`,
@@ -51,7 +51,7 @@ than you have.`,
 			return err
 		}
 		if change.Roles == nil {
-			return &term.UsageError{Text: "sso group set: which role?", Hint: "write --role reader, --role operator or --role administrator"}
+			return &term.UsageError{Text: "sso group set: --role is missing", Hint: "use --role reader, --role operator or --role administrator"}
 		}
 		g, err := c.SetGroup(ctx, change)
 		if err != nil {
@@ -64,7 +64,7 @@ than you have.`,
 
 var groupList = listCommand[client.Group]{
 	Use:     "list",
-	Short:   "List the groups that have roles, or that people came with",
+	Short:   "List groups that have roles or were seen at login",
 	Example: "  talos-manager sso group list",
 	List:    (*client.Client).Groups,
 	Noun:    "groups",
@@ -79,11 +79,11 @@ var groupList = listCommand[client.Group]{
 
 var groupRemove = removeCommand{
 	Use:     "remove NAME",
-	Short:   "Take all roles from a group",
+	Short:   "Revoke all of a group's roles",
 	Example: "  talos-manager sso group remove developers",
 	Names:   groupNames,
 	Remove:  (*client.Client).RemoveGroup,
-	Done:    "group %s gives no role now",
+	Done:    "all roles of group %s revoked",
 }
 
 func groupNames(ctx context.Context, c *client.Client) ([]string, error) {
@@ -92,13 +92,13 @@ func groupNames(ctx context.Context, c *client.Client) ([]string, error) {
 }
 
 func (p *program) identityCommand() *cobra.Command {
-	return p.newGroupCommand("identity", "Accounts that have logged in by single sign-on", `The first login of an account adds a person. If you remove that person, the account stays blocked.`,
+	return p.newGroupCommand("identity", "List and unblock SSO identities", `An identity's first login creates a user. If you remove that user, the identity stays blocked.`,
 		p.identityList(), p.identityUnblock())
 }
 
 func (p *program) identityList() *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Aliases: []string{"ls"}, Short: "List the accounts, with the groups and claims that came", Args: expectArgs(),
+		Use: "list", Aliases: []string{"ls"}, Short: "List SSO identities with their groups and claims", Args: expectArgs(),
 		Example: "  talos-manager sso identity list\n  talos-manager sso identity list -o yaml",
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			l, err := c.Identities(ctx)
@@ -106,7 +106,7 @@ func (p *program) identityList() *cobra.Command {
 				return err
 			}
 			if len(l.Items) == 0 {
-				p.Notef("nobody has logged in by single sign-on")
+				p.Notef("no users have logged in with SSO")
 			}
 			return p.show(l, func(t *term.Table) {
 				t.Header("PERSON", "GROUPS", "PROBLEM")
@@ -130,14 +130,14 @@ func identityProblem(i client.Identity) string {
 
 func (p *program) identityUnblock() *cobra.Command {
 	return &cobra.Command{
-		Use: "unblock PERSON", Short: "Let a removed person log in again", Example: "  talos-manager sso identity unblock anna", Args: expectArgs("PERSON"),
-		Long:              `Let a removed person log in again. They come back with the roles of their groups, and without those given by hand.`,
+		Use: "unblock USER", Short: "Allow a removed user to log in again", Example: "  talos-manager sso identity unblock anna", Args: expectArgs("USER"),
+		Long:              `Allow a removed user to log in again. They regain their group roles, but not roles that were granted directly.`,
 		ValidArgsFunction: p.completeArgs(blockedNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if err := c.UnblockIdentity(ctx, args[0]); err != nil {
 				return err
 			}
-			p.Notef("%s may log in again", args[0])
+			p.Notef("%s can log in again", args[0])
 			return nil
 		}),
 	}

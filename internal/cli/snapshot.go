@@ -20,8 +20,8 @@ import (
 func (p *program) etcdSnapshots() *cobra.Command {
 	var save, id string
 	cmd := &cobra.Command{
-		Use: "snapshots CLUSTER", Short: "List the stored etcd snapshots, or save one to a file",
-		Long:    `List the snapshots of etcd that the manager keeps of a cluster. With --save, the newest snapshot, or the snapshot named by --id, is written to a file. It contains the cluster's secrets.`,
+		Use: "snapshots CLUSTER", Short: "List stored etcd snapshots, or save one to a file",
+		Long:    `List a cluster's stored etcd snapshots. --save writes the newest one, or the one selected by --id, to a file. A snapshot contains the cluster's secrets.`,
 		Example: "  talos-manager etcd snapshots prod\n  talos-manager etcd snapshots prod --save etcd.db", Args: expectArgs("CLUSTER"), ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			l, err := c.EtcdSnapshots(ctx, args[0])
@@ -44,13 +44,13 @@ func (p *program) etcdSnapshots() *cobra.Command {
 		}),
 	}
 	cmd.Flags().StringVar(&save, "save", "", "write a snapshot to this file, which must not exist")
-	cmd.Flags().StringVar(&id, "id", "", "id of the snapshot to save; the newest by default")
+	cmd.Flags().StringVar(&id, "id", "", "ID of the snapshot to save; default: the newest")
 	return cmd
 }
 
 func (p *program) saveSnapshot(ctx context.Context, c *client.Client, cluster, id, name string) error {
 	if id == "" {
-		return fmt.Errorf("the manager keeps no snapshot of etcd of cluster %s", cluster)
+		return fmt.Errorf("no etcd snapshots are stored for cluster %s", cluster)
 	}
 	file, err := os.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -59,7 +59,7 @@ func (p *program) saveSnapshot(ctx context.Context, c *client.Client, cluster, i
 	if err := errors.Join(c.ReadEtcdSnapshot(ctx, cluster, id, file), file.Close()); err != nil {
 		return errors.Join(err, os.Remove(name))
 	}
-	p.Notef("%s has the snapshot %s", name, id)
+	p.Notef("wrote %s from snapshot %s", name, id)
 	return nil
 }
 
@@ -92,7 +92,7 @@ func (p *program) uploadFileOptions(ctx context.Context, c *client.Client, v ver
 		if err != nil {
 			return err
 		}
-		p.Notef("%s is kept as snapshot %s, revision %d", name, uploaded.ID, uploaded.Revision)
+		p.Notef("%s stored as snapshot %s, revision %d", name, uploaded.ID, uploaded.Revision)
 		options[o.Name] = uploaded.ID
 	}
 	return nil

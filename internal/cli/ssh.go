@@ -21,15 +21,15 @@ import (
 
 func (p *program) serverSSH() *cobra.Command {
 	return &cobra.Command{
-		Use: "ssh SERVER [-- COMMAND...]", Short: "Log in to the rescue system of a server",
-		Long: `Log in as root to the rescue system of a server, with a new key that works until the server boots again. The host key is
-checked against the one from the boot of the rescue system. You need the ssh program of OpenSSH.`,
+		Use: "ssh SERVER [-- COMMAND...]", Short: "Log in to a server's rescue system",
+		Long: `Log in to a server's rescue system as root, with a new key that is valid until the next boot. The host key
+is verified against the one recorded when the rescue system booted. Requires the OpenSSH client.`,
 		Example: "  talos-manager server rescue db-1 --wait && talos-manager server ssh db-1\n  talos-manager server ssh db-1 -- lsblk", Args: cobra.MinimumNArgs(1),
 		ValidArgsFunction: p.completeArgs(serverNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			program, err := exec.LookPath("ssh")
 			if err != nil {
-				return &term.UsageError{Text: "ssh is not installed here", Hint: "install OpenSSH's client"}
+				return &term.UsageError{Text: "ssh is not installed on the local machine", Hint: "install the OpenSSH client"}
 			}
 			dir, err := os.MkdirTemp("", "talos-manager-ssh-")
 			if err != nil {
@@ -88,8 +88,8 @@ func authorizeSSHKey(ctx context.Context, c *client.Client, dir, server string) 
 func (p *program) serverBoot() *cobra.Command {
 	var w waitFlags
 	cmd := &cobra.Command{
-		Use: "boot SERVER...", Short: "Restart servers from the rescue system into their own system",
-		Long:    "Restart servers from the rescue system: they boot from their disks. Servers that are not in the rescue system do not restart.",
+		Use: "boot SERVER...", Short: "Leave the rescue system and boot from disk",
+		Long:    "Leave the rescue system and boot from disk. Servers that are not in the rescue system are not restarted.",
 		Example: "  talos-manager server boot db-1 --wait", Args: expectArgs("SERVER..."),
 		ValidArgsFunction: p.completeArgs(serverNames, true),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, servers []string) error {

@@ -14,9 +14,9 @@ import (
 
 func (p *program) statusCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "status [CLUSTER...]", Short: "Show how all clusters are, and what needs you",
-		Long: `Show how all clusters are, as of their last check. A cluster that needs you is checked now, and its causes and remedies
-follow the table. The exit code does not depend on their health; that of "cluster health" does.`,
+		Use: "status [CLUSTER...]", Short: "Show cluster health and what needs attention",
+		Long: `Show the status of all clusters as of their last check. Clusters that need attention are checked again, and
+their root causes and fixes follow the table. Unlike with "cluster health", the exit code does not reflect health.`,
 		Example: "  talos-manager status\n  talos-manager status prod --watch", Args: expectArgs("[CLUSTER]..."),
 		ValidArgsFunction: p.completeArgs(clusterNames, true),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, names []string) error {
@@ -44,7 +44,7 @@ func writeStatusTable(t *term.Table, all []client.Cluster) {
 			why = c.Condition.Why
 		}
 		nodes := fmt.Sprintf("%d/%d ready", s.ReadyControlPlanes+s.ReadyWorkers, s.ControlPlanes+s.Workers)
-		t.Row(c.Name, conditionWord(c.Condition), nodes, c.TalosVersion, c.KubernetesVersion, why)
+		t.Row(c.Name, conditionWord(t, c.Condition), nodes, c.TalosVersion, c.KubernetesVersion, why)
 	}
 }
 

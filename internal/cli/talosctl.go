@@ -24,15 +24,15 @@ const talosconfigSuffix = ".talosconfig"
 
 func (p *program) talosctlCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "talosctl CLUSTER -- ARGUMENTS...", Short: "Run talosctl with your own rights in a cluster",
-		Long: `Run talosctl with a talosconfig that works for 30 minutes. It asks a control plane unless you name a node with -n.
+		Use: "talosctl CLUSTER -- ARGUMENTS...", Short: "Run talosctl against a cluster with your own role",
+		Long: `Run talosctl with a 30-minute talosconfig. It targets a control plane unless you select a node with -n.
 
-This needs the permission to read secrets, because the Talos API reveals the join token and inline Secrets. Without it, use the
-"node" commands. Readers get the role os:reader, operators os:operator, and administrators os:admin.`,
+This requires permission to read secrets, because the Talos API reveals the join token and inline Secrets. Without it,
+use the "node" commands. Readers get the role os:reader, operators os:operator, and administrators os:admin.`,
 		Example: "  talos-manager talosctl prod -- get members\n  talos-manager talosctl prod -- -n 203.0.113.7 logs kubelet",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if dash := cmd.ArgsLenAtDash(); dash > 1 || dash < 0 && len(args) > 1 { // -o and --context would not reach talosctl
-				return &term.UsageError{Text: "talosctl: put -- between the cluster and the arguments of talosctl", Hint: cmd.UseLine()}
+				return &term.UsageError{Text: "talosctl: put -- between the cluster and the talosctl arguments", Hint: cmd.UseLine()}
 			}
 			return expectArgs("CLUSTER", "ARGUMENTS...")(cmd, args)
 		},
@@ -40,14 +40,14 @@ This needs the permission to read secrets, because the Talos API reveals the joi
 		RunE: func(cmd *cobra.Command, args []string) error {
 			program, err := exec.LookPath("talosctl")
 			if err != nil {
-				return &term.UsageError{Text: "talosctl is not installed here", Hint: "get it from https://github.com/siderolabs/talos/releases"}
+				return &term.UsageError{Text: "talosctl is not installed on the local machine", Hint: "get it from https://github.com/siderolabs/talos/releases"}
 			}
 			file, role, err := p.writeTalosconfig(cmd.Context(), args[0])
 			if err != nil {
 				return err
 			}
 			if role == "os:reader" && talosctlSubcommand(args[1:]) == "health" { // it would retry the denied call until its timeout
-				return fleet.Errorf(fleet.Forbidden, "talosctl health checks etcd, which your role os:reader may not do").
+				return fleet.Errorf(fleet.Forbidden, "talosctl health checks etcd, which your role os:reader does not allow").
 					WithHint("use the manager's checks: %s", fleet.Command("cluster health", args[0]))
 			}
 
@@ -78,7 +78,7 @@ func (p *program) writeTalosconfig(ctx context.Context, cluster string) (path, r
 	request := certificateRequest{manager: manager, cluster: cluster, api: fleet.TalosAPI, reuse: shortReuse}
 	file, err := request.cacheFile()
 	if err != nil {
-		return "", "", fleet.Errorf(fleet.Invalid, "no folder for the talosconfig: %w", err).WithHint("set HOME or XDG_CACHE_HOME to a folder that you may write")
+		return "", "", fleet.Errorf(fleet.Invalid, "no directory for the talosconfig: %w", err).WithHint("set HOME or XDG_CACHE_HOME to a writable directory")
 	}
 	pair, err := p.certificate(ctx, request)
 	if err != nil {

@@ -15,19 +15,19 @@ import (
 )
 
 func (p *program) tokenCommand() *cobra.Command {
-	return p.newGroupCommand("token", "API tokens", "",
+	return p.newGroupCommand("token", "Create, renew and revoke API tokens", "",
 		p.tokenCreate(), p.tokenList(), p.tokenRenew(), p.tokenUpdate(), tokenDelete.build(p))
 }
 
-const expiresUsage = "when it expires: after a time (12h, 90d, 4w) or on a day (2027-01-31); empty: "
+const expiresUsage = "expiry as a duration (12h, 90d, 4w) or a date (2027-01-31); default: "
 
 func (p *program) tokenCreate() *cobra.Command {
 	var expires string
 	var role *roleFlags
 	cmd := &cobra.Command{
 		Use: "create NAME", Short: "Create an API token; it is shown only once",
-		Long: `Create an API token. It is shown only now. It belongs to you: it never has more rights than you, and ends when you are
-removed.`,
+		Long: `Create an API token, which is shown only once. You own the token: it never has more permissions than you,
+and is revoked if your user is removed.`,
 		Example: `  talos-manager token create prometheus --role reader > token
   talos-manager token create ci --role operator --cluster staging --expires 90d`,
 		Args: expectArgs("NAME"),
@@ -46,7 +46,7 @@ removed.`,
 			return p.showSecret(t)
 		}),
 	}
-	role = p.addRoleFlags(cmd, "your rights")
+	role = p.addRoleFlags(cmd, "your roles")
 	cmd.Flags().StringVar(&expires, "expires", "", expiresUsage+"never")
 
 	return cmd
@@ -54,14 +54,14 @@ removed.`,
 
 func (p *program) showSecret(t client.CreatedToken) error {
 	if len(t.Roles) > 0 { // earlier releases have none
-		p.Notef("rights: %s", access.DescribeBindings(t.Roles))
+		p.Notef("roles: %s", access.DescribeBindings(t.Roles))
 	}
 	p.warnOfSSOExpiry(t.SSOExpiresAt)
 	until := ""
 	if end := fleet.Earliest(t.ExpiresAt, t.SSOExpiresAt); !end.IsZero() {
-		until = ", good until " + end.Local().Format(term.LayoutWithZone)
+		until = ", valid until " + end.Local().Format(term.LayoutWithZone)
 	}
-	p.Notef("token %s%s; it is not shown again:", t.Name, until)
+	p.Notef("token %s%s; it will not be shown again:", t.Name, until)
 	return p.show(t, func(out *term.Table) { fmt.Fprintln(out, t.Token) })
 }
 
@@ -81,7 +81,7 @@ func parseExpiry(text string, now time.Time) (end time.Time, err error) {
 	}
 	lifetime, ok := parseLifetime(text)
 	if !ok {
-		return end, &term.UsageError{Text: fmt.Sprintf("--expires: %q is not a time", text), Hint: "write 12h, 90d, 4w or 2027-01-31"}
+		return end, &term.UsageError{Text: fmt.Sprintf("--expires: %q is not a duration or date", text), Hint: "use 12h, 90d, 4w or 2027-01-31"}
 	}
 	return now.Add(lifetime), nil
 }
@@ -94,8 +94,8 @@ func parseLifetime(text string) (_ time.Duration, ok bool) {
 
 func (p *program) tokenList() *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Aliases: []string{"ls"}, Short: "List the API tokens", Example: "  talos-manager token list", Args: expectArgs(),
-		Long: "List your API tokens. An administrator everywhere sees those of all people.",
+		Use: "list", Aliases: []string{"ls"}, Short: "List API tokens", Example: "  talos-manager token list", Args: expectArgs(),
+		Long: "List your API tokens. Global administrators see all users' tokens.",
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			l, err := c.Tokens(ctx)
 			if err != nil {
@@ -121,10 +121,10 @@ func (p *program) noteTokenEnds(tokens ...client.Token) {
 	now := p.Now()
 	for _, t := range tokens {
 		if t.Previous != nil {
-			p.Notef("the previous secret of %s works for %s more", t.Name, term.FormatDuration(t.Previous.ExpiresAt.Sub(now)))
+			p.Notef("the previous secret of %s expires in %s", t.Name, term.FormatDuration(t.Previous.ExpiresAt.Sub(now)))
 		}
 		if t.EndsSoon(now) {
-			p.Notef("warning: %s ends in %s; renew it: talos-manager token renew %s", t.Name, term.FormatDuration(t.ExpiresAt.Sub(now)), t.Name)
+			p.Notef("warning: %s expires in %s; renew it: talos-manager token renew %s", t.Name, term.FormatDuration(t.ExpiresAt.Sub(now)), t.Name)
 		}
 	}
 }
@@ -151,15 +151,15 @@ func formatTimeLeft(t *term.Table, at time.Time) string {
 func (p *program) tokenRenew() *cobra.Command {
 	var overlap, expires string
 	cmd := &cobra.Command{
-		Use: "renew TOKEN", Short: "Give an API token a new secret, without a gap",
-		Long: `Give an API token a new secret, also after its end. During the overlap both secrets work, and "token list" says which was
-used last. If the secret has leaked, give --overlap 0.`,
+		Use: "renew TOKEN", Short: "Rotate an API token's secret without downtime",
+		Long: `Rotate an API token's secret, even after it has expired. During the overlap both secrets are valid, and
+"token list" shows which was used last. If the secret has leaked, pass --overlap 0.`,
 		Example: "  talos-manager token renew ci > token\n  talos-manager token renew ci --overlap 0 --expires 30d", Args: expectArgs("TOKEN"),
 		ValidArgsFunction: p.completeArgs(tokenNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			both, ok := parseLifetime(overlap)
 			if !ok && overlap != "0" {
-				return &term.UsageError{Text: fmt.Sprintf("--overlap: %q is not a time", overlap), Hint: "write 24h, 7d, or 0 to end the previous secret at once"}
+				return &term.UsageError{Text: fmt.Sprintf("--overlap: %q is not a duration", overlap), Hint: "use 24h, 7d, or 0 to revoke the previous secret immediately"}
 			}
 			end, err := parseExpiry(expires, p.Now())
 			if err != nil {
@@ -171,23 +171,23 @@ used last. If the secret has leaked, give --overlap 0.`,
 			}
 
 			if t.PreviousExpiresAt.IsZero() {
-				p.Notef("the previous secret has ended")
+				p.Notef("the previous secret is no longer valid")
 			} else {
-				p.Notef("the previous secret works until %s", t.PreviousExpiresAt.Local().Format(term.LayoutWithZone))
+				p.Notef("the previous secret is valid until %s", t.PreviousExpiresAt.Local().Format(term.LayoutWithZone))
 			}
 			return p.showSecret(t)
 		}),
 	}
-	cmd.Flags().StringVar(&overlap, "overlap", "24h", "how long the previous secret still works: 0, 24h, 7d; at most 30d")
-	cmd.Flags().StringVar(&expires, "expires", "", expiresUsage+"it lasts as long as before")
+	cmd.Flags().StringVar(&overlap, "overlap", "24h", "how long the previous secret remains valid: 0, 24h, 7d; at most 30d")
+	cmd.Flags().StringVar(&expires, "expires", "", expiresUsage+"the same lifetime as before")
 
 	return cmd
 }
 
 func (p *program) tokenUpdate() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "update TOKEN --owner PERSON", Short: "Hand an API token over to another person",
-		Long:    "Hand an API token over, so that it does not end when its owner is removed. Its secret and its rights stay.",
+		Use: "update TOKEN --owner USER", Short: "Transfer an API token to another user",
+		Long:    "Transfer an API token, so that it is not revoked when its owner is removed. Its secret and roles are unchanged.",
 		Example: "  talos-manager token update ci --owner admin", Args: expectArgs("TOKEN"),
 		ValidArgsFunction: p.completeArgs(tokenNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -197,7 +197,7 @@ func (p *program) tokenUpdate() *cobra.Command {
 				return err
 			}
 			p.Notef("token %s belongs to %s", t.Name, t.Owner)
-			p.Notef("hint: to change its secret too: talos-manager token renew %s", t.Name)
+			p.Notef("hint: to also rotate its secret: talos-manager token renew %s", t.Name)
 			return p.show(t, func(*term.Table) {})
 		}),
 	}

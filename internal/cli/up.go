@@ -14,23 +14,20 @@ import (
 func (p *program) upCommand() *cobra.Command {
 	var flags up.Flags
 	cmd := &cobra.Command{
-		Use: "up [CLUSTER]", Short: "Turn new or rented servers into a healthy cluster, with a kubeconfig",
-		Long: `Turn new Cloud servers, or Hetzner servers that you have, into a healthy cluster,
-and add it to the kubeconfig of kubectl. The command asks for what is missing,
-and shows what it will do and cost before any server is ordered or restarts.
-Without CLUSTER, it takes the manager's only cluster, or calls a new one "first".
+		Use: "up [CLUSTER]", Short: "Create a cluster on new or existing servers, with a kubeconfig",
+		Long: `Create a cluster on new Cloud servers or your existing Hetzner servers, and add it to your kubeconfig. The
+command prompts for missing values, and shows its plan and cost before it orders or restarts any server. CLUSTER
+defaults to the manager's only cluster, or to a new one named "first".
 
-It uses the manager of --url or of the current context. Without one, it starts a
-manager in the background that only this computer can reach.
+It uses the manager from --url or the current context. If there is none, it starts one in the background, reachable only
+from the local machine.
 
-Run it again at any time: it starts that manager if it has stopped, continues
-unfinished orders and installs, and shows the health of the cluster. --count is
-the size of the cluster, so nothing is ordered twice. After a sold-out type or
-a project limit, --type, --location and --count replace the unfilled orders.
+It is safe to rerun: it restarts that manager if needed, resumes unfinished orders and installs, and shows the cluster's
+health. --count is the total cluster size, so nothing is ordered twice. If a type is sold out or a project limit is
+reached, --type, --location and --count replace the unfilled orders.
 
-Without a terminal, flags give the answers. --yes never deletes data: that needs
---answer with the disk's serial number, or --disk-policy. If an install's question
-stays open, the exit code is 11. --yes orders servers only together with --type.`,
+Without a terminal, use flags. --yes never deletes data: that requires --answer with the disk's serial number, or
+--disk-policy. If an install still needs input, the exit code is 11. --yes orders servers only together with --type.`,
 		Example: `  talos-manager up
   talos-manager up prod --type cpx32 --location fsn1 --count 5
   HCLOUD_TOKEN=$(cat token) talos-manager up prod --servers cp-1,worker-1 --yes
@@ -45,7 +42,7 @@ stays open, the exit code is 11. --yes orders servers only together with --type.
 				flags.Firewall = p.IsInteractive() && !flags.Yes // only a person who sees the proposal gets it
 			}
 			if cmd.Flags().Changed("count") && flags.Cloud.Count < 1 {
-				return &term.UsageError{Text: "up: --count must be at least 1", Hint: "it is the number of all servers of the cluster"}
+				return &term.UsageError{Text: "up: --count must be at least 1", Hint: "it is the total number of servers in the cluster"}
 			}
 			return p.addTokenSourceHint(clierr.AddHint(up.Run(cmd.Context(), p.upEnv(), cluster, flags)))
 		},
@@ -61,20 +58,20 @@ stays open, the exit code is 11. --yes orders servers only together with --type.
 
 func addUpFlags(cmd *cobra.Command, o *up.Flags) {
 	f := cmd.Flags()
-	f.BoolVar(&o.TokenStdin, "token-stdin", false, "read the token of a Cloud project from stdin (or set HCLOUD_TOKEN)")
+	f.BoolVar(&o.TokenStdin, "token-stdin", false, "read the Cloud project API token from stdin (or set HCLOUD_TOKEN)")
 	f.StringVar(&o.User, "user", "", "Robot webservice user (HETZNER_WEBSERVICE_USER)")
-	f.BoolVar(&o.PasswordStdin, "password-stdin", false, "read its password from stdin (or set HETZNER_WEBSERVICE_PASSWORD)")
+	f.BoolVar(&o.PasswordStdin, "password-stdin", false, "read the Robot password from stdin (or set HETZNER_WEBSERVICE_PASSWORD)")
 	f.StringSliceVar(&o.Servers, "servers", nil, "servers to install; for a new cluster also a pattern like 'worker-*', or all")
-	f.StringSliceVar(&o.ControlPlanes, "control-planes", nil, "servers that become control planes; default: by their names, else the first one or three")
-	f.StringVar(&o.Cloud.ServerType, "type", "", "create the missing servers in the Cloud, of this type, like cpx32")
-	f.StringSliceVar(&o.Cloud.Locations, "location", nil, "where to create them, like fsn1; they are spread over several")
-	f.IntVar(&o.Cloud.Count, "count", 0, "how many servers the cluster has in the end; of three or more in a new cluster, three are control planes")
-	f.StringVar(&o.Cloud.Account, "account", "", "Cloud project that pays for them, if the manager has several")
-	f.StringArrayVar(&o.Answers, "answer", nil, "answer to an install's question: smallest (blank disk), hide (old systems on other disks), or SERVER=SERIAL, which chooses that disk and deletes its data")
-	f.StringVar(&o.DiskPolicy, "disk-policy", "", "what new installs overwrite without a question: clean-only, wipe-ours or wipe-all")
-	f.BoolVar(&o.Firewall, "firewall", false, "give a new cluster a firewall that closes the ports it does not need; the question proposes it, --yes alone does not")
-	f.BoolVarP(&o.Yes, "yes", "y", false, "do not ask before the servers restart, or before those of --type are ordered")
-	f.DurationVar(&o.Timeout, "timeout", 0, "stop waiting after this time, with exit code 8; the installs continue. The default is no limit")
+	f.StringSliceVar(&o.ControlPlanes, "control-planes", nil, "servers that become control planes; default: inferred from their names, or the first one or three")
+	f.StringVar(&o.Cloud.ServerType, "type", "", "type of the Cloud servers to create, such as cpx32")
+	f.StringSliceVar(&o.Cloud.Locations, "location", nil, "locations to spread new servers across, such as fsn1")
+	f.IntVar(&o.Cloud.Count, "count", 0, "total number of servers; a new cluster of three or more gets three control planes")
+	f.StringVar(&o.Cloud.Account, "account", "", "Cloud project to bill, if the manager has several")
+	f.StringArrayVar(&o.Answers, "answer", nil, "answer to an install prompt: smallest (blank disk), hide (old systems on other disks), or SERVER=SERIAL, which selects and erases that disk")
+	f.StringVar(&o.DiskPolicy, "disk-policy", "", "what new installs overwrite without confirmation: clean-only, wipe-ours or wipe-all")
+	f.BoolVar(&o.Firewall, "firewall", false, "enable a new cluster's firewall, which closes unneeded ports; the default at the prompt, but not with --yes")
+	f.BoolVarP(&o.Yes, "yes", "y", false, "restart servers, and order those of --type, without confirmation")
+	f.DurationVar(&o.Timeout, "timeout", 0, "exit with 8 after this time, while the installs continue; default: no limit")
 	completeFlagValues(cmd, "disk-policy", client.CleanOnly, client.WipeOurs, client.WipeAll)
 	cmd.MarkFlagsMutuallyExclusive("token-stdin", "password-stdin")
 	cmd.MarkFlagsMutuallyExclusive("token-stdin", "user")
@@ -83,15 +80,13 @@ func addUpFlags(cmd *cobra.Command, o *up.Flags) {
 func (p *program) downCommand() *cobra.Command {
 	var flags up.DownFlags
 	cmd := &cobra.Command{
-		Use: "down CLUSTER", Short: "Remove a cluster, with its Cloud servers and its kubectl context",
+		Use: "down CLUSTER", Short: "Delete everything: a cluster, its Cloud servers and context",
 		SuggestFor: []string{"destroy", "delete", "teardown", "uninstall"},
-		Long: `Undo up: delete the servers that the manager has created for a cluster, their
-firewalls, the cluster record with its secrets and patches, and the kubectl
-context. The command shows what it deletes and what is still billed afterwards,
-asks once, and waits. Backup files, volumes and load balancers are kept.
+		Long: `Delete everything that up created for a cluster: the servers that the manager ordered, their firewalls, the
+cluster record with its secrets and patches, and the kubectl context. The command shows what it deletes and what is
+still billed afterward, asks for confirmation, and waits. Backup files, volumes and load balancers are kept.
 
-If the cluster has servers that the manager has not created, it refuses before
-any change, unless you add --wipe.
+If the cluster has servers that the manager did not create, it refuses before any change, unless you add --wipe.
 
 It finds the manager as up does. After an interruption, run it again.`,
 		Example: `  talos-manager down prod --dry-run
@@ -103,10 +98,10 @@ It finds the manager as up does. After an interruption, run it again.`,
 		},
 	}
 	f := cmd.Flags()
-	f.BoolVarP(&flags.Yes, "yes", "y", false, "do not ask for confirmation")
-	f.BoolVar(&flags.Wipe, "wipe", false, "reset and unassign the servers that the manager has not created; they are still billed")
+	f.BoolVarP(&flags.Yes, "yes", "y", false, "skip the confirmation prompt")
+	f.BoolVar(&flags.Wipe, "wipe", false, "reset and unassign servers that the manager did not create; they are still billed")
 	f.BoolVar(&flags.KeepRecord, "keep-record", false, "keep the cluster record, so that up reuses its secrets and patches")
-	f.DurationVar(&flags.Timeout, "timeout", 0, "stop waiting after this time, with exit code 8; the work continues. The default is no limit")
+	f.DurationVar(&flags.Timeout, "timeout", 0, "exit with 8 after this time, while the work continues; default: no limit")
 	cmd.Flags().BoolVar(&flags.DryRun, "dry-run", false, "only show what it would delete")
 	return cmd
 }

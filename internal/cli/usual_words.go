@@ -66,8 +66,8 @@ func translateUsualValues(cmd *cobra.Command) error {
 		must(cmd.Flags().Set("role", client.NormalizeRole(role)))
 	}
 	if mode, err := cmd.Flags().GetString("mode"); err == nil && mode == "interactive" {
-		return fleet.Errorf(fleet.Invalid, "there is no --mode interactive").
-			WithHint("change a node's machine config in your editor with %s; for a new cluster, talos-manager up asks for what it needs", fleet.Command("server edit", "SERVER"))
+		return fleet.Errorf(fleet.Invalid, "--mode interactive is not supported").
+			WithHint("edit a node's machine config with %s; to set up a new cluster interactively, run talos-manager up", fleet.Command("server edit", "SERVER"))
 	}
 	return nil
 }

@@ -12,9 +12,9 @@ import (
 
 func (p *program) serverOverrideUUID() *cobra.Command {
 	return &cobra.Command{
-		Use: "override-uuid SERVER UUID", Short: "Set the UUID that the next install gives to Talos",
-		Long: `Set the UUID that the next install gives to Talos instead of the board's UUID; none restores the board's UUID. The machine
-does not change now. "server install --override-uuid" makes a random one if the UUID of the board is not usable.`,
+		Use: "override-uuid SERVER UUID", Short: "Override the UUID that Talos uses after the next install",
+		Long: `Override the mainboard UUID for the next install; none removes the override. The server is not changed until
+then. "server install --override-uuid" generates a random UUID if the mainboard's is unusable.`,
 		Example: "  talos-manager server override-uuid worker-7 5d3c1d7c-3a0f-4b5e-9c1e-0f6a2f2f8a11\n  talos-manager server override-uuid worker-7 none",
 		Args:    expectArgs("SERVER", "UUID"), ValidArgsFunction: p.completeArgs(serverNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -36,10 +36,10 @@ func (p *program) serverRecoverUUID() *cobra.Command {
 	w := waitFlags{single: true}
 	var r client.UUIDRecovery
 	cmd := &cobra.Command{
-		Use: "recover-uuid SERVER", Short: "Restore the UUID of a node after a mainboard swap",
-		Long: `Restore the old UUID of a node after a mainboard swap. With another UUID, Talos cannot open the disks that it encrypted. The
-server boots into the rescue system, META on its disk gets the old UUID, and the node boots again. Nothing else on the disk
-changes.`,
+		Use: "recover-uuid SERVER", Short: "Restore a node's UUID after a mainboard swap",
+		Long: `Restore a node's UUID after a mainboard swap. With a different UUID, Talos cannot unlock its encrypted
+disks. The manager boots the rescue system, writes the old UUID to META, and boots the node again. Nothing else on the
+disk changes.`,
 		Example: "  talos-manager server recover-uuid worker-7 --wait", Args: expectArgs("SERVER"),
 		ValidArgsFunction: p.completeArgs(serverNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, servers []string) error {

@@ -42,7 +42,7 @@ func readBuildInfo(version string) buildInfo {
 func (p *program) versionCommand() *cobra.Command {
 	var clientOnly bool
 	cmd := &cobra.Command{
-		Use: "version", Short: "Print the versions of this program and of the manager",
+		Use: "version", Short: "Print the CLI and manager versions",
 		Example: "  talos-manager version\n  talos-manager version --client -o json", Args: expectArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			v := struct {
@@ -73,7 +73,7 @@ func (p *program) versionCommand() *cobra.Command {
 			return managerErr
 		},
 	}
-	cmd.Flags().BoolVar(&clientOnly, "client", false, "only the version of this program")
+	cmd.Flags().BoolVar(&clientOnly, "client", false, "print only the CLI version")
 
 	return cmd
 }

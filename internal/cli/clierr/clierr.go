@@ -32,7 +32,7 @@ func IsMissingRoute(err error) bool {
 var ErrNotLoggedIn = errors.New("not logged in")
 
 // loginHint tells a user without valid credentials how to log in.
-const loginHint = "log in: talos-manager login, or with the manager's password: talos-manager context add NAME --url URL; or give a token with --token or TALOS_MANAGER_TOKEN"
+const loginHint = "log in: talos-manager login, or with the manager's password: talos-manager context add NAME --url URL; or pass a token with --token or TALOS_MANAGER_TOKEN"
 
 // AddHint adds command-line advice to errors of the API client.
 func AddHint(err error) error {
@@ -44,7 +44,7 @@ func AddHint(err error) error {
 	case e.Kind == client.Unauthorized && (e.Hint == "" || e.Message == "log in first"): // other such errors concern a provider's credentials
 		e.Hint, e.Err = loginHint, ErrNotLoggedIn
 	case e.Kind == client.Unavailable && e.Status == 0:
-		e.Hint = "is it running? Start one with talos-manager serve, or name another with --url"
+		e.Hint = "is the manager running? Start it with talos-manager serve, or select another with --url"
 	}
 	return err
 }

@@ -74,7 +74,7 @@ func Read() (File, error) {
 		err = yamlnode.Unmarshal(text, &config, yamlnode.File)
 	}
 	if err != nil {
-		return config, fleet.Errorf(fleet.Invalid, "context file %s: %w", file, err).WithHint("correct it, or delete it and log in again: talos-manager context add NAME --url URL")
+		return config, fleet.Errorf(fleet.Invalid, "context file %s: %w", file, err).WithHint("fix the file, or delete it and log in again: talos-manager context add NAME --url URL")
 	}
 	if config.Contexts == nil {
 		config.Contexts = map[string]Manager{}
@@ -134,8 +134,8 @@ func (c File) write(file string) error {
 func (c File) Find(name string) (Manager, error) {
 	m, ok := c.Contexts[name]
 	if !ok {
-		return m, fleet.Errorf(fleet.NotFound, "there is no context %q", name).
-			WithHint("there are: %s", cmp.Or(strings.Join(slices.Sorted(maps.Keys(c.Contexts)), ", "), "none"))
+		return m, fleet.Errorf(fleet.NotFound, "context %q not found", name).
+			WithHint("available contexts: %s", cmp.Or(strings.Join(slices.Sorted(maps.Keys(c.Contexts)), ", "), "none"))
 	}
 	return m, nil
 }

@@ -37,7 +37,7 @@ func LocalDataDir(name string) (string, error) {
 	}
 	home, err := os.UserHomeDir()
 	if err != nil {
-		return "", fleet.Errorf(fleet.Invalid, "find the manager's data folder: %w", err).WithHint("set DATA_DIR to a folder")
+		return "", fleet.Errorf(fleet.Invalid, "find the manager's data directory: %w", err).WithHint("set DATA_DIR to a directory")
 	}
 	return filepath.Join(home, ".local", "share", "talos-manager"), nil
 }
@@ -48,7 +48,7 @@ func (m Manager) CheckDataDirVariable() error {
 	if dir, err := filepath.Abs(given); err != nil || given == "" || !m.IsLocal() || dir == m.DataDir {
 		return err
 	}
-	return fleet.Errorf(fleet.Conflict, "DATA_DIR is %s, but the manager of the context has its data in %s", given, m.DataDir).
+	return fleet.Errorf(fleet.Conflict, "DATA_DIR is %s, but the context's manager stores its data in %s", given, m.DataDir).
 		WithHint("unset DATA_DIR. For a second manager, set TALOS_MANAGER_CONFIG to a new file as well")
 }
 
@@ -59,7 +59,7 @@ func ExistingDataDir(tm *term.Terminal, name string, s app.Settings) string {
 		return s.DataDir
 	}
 	if dir, err := LocalDataDir(name); err == nil && isDir(dir) {
-		tm.Notef("using the data folder %s", dir)
+		tm.Notef("using data directory %s", dir)
 		return dir
 	}
 	return s.DataDir

@@ -46,9 +46,9 @@ func CheckNotExists(file string) error {
 	case err != nil:
 		return WrapWriteError(err)
 	case info.IsDir():
-		return fleet.Errorf(fleet.Invalid, "%s is a directory", file).WithHint("name a file")
+		return fleet.Errorf(fleet.Invalid, "%s is a directory", file).WithHint("specify a file")
 	}
-	return fleet.Errorf(fleet.Refused, "%s exists already", file).WithHint("name another file, or overwrite it with --force")
+	return fleet.Errorf(fleet.Refused, "%s already exists", file).WithHint("specify another file, or overwrite it with --force")
 }
 
 // IsSpecialFile reports whether file can be written to but not replaced, like /dev/null, /dev/stdout or a pipe.
@@ -101,7 +101,7 @@ func WrapWriteError(err error) error {
 		return nil
 	}
 	if errors.Is(err, syscall.ENOSPC) {
-		return fleet.Errorf(fleet.Invalid, "%w", err).WithHint("free some space on that disk")
+		return fleet.Errorf(fleet.Invalid, "%w", err).WithHint("free up space on that disk")
 	}
-	return fleet.Errorf(fleet.Invalid, "%w", err).WithHint("name a file that you may write")
+	return fleet.Errorf(fleet.Invalid, "%w", err).WithHint("specify a writable file")
 }

@@ -132,7 +132,7 @@ func KeepingCurrentContext(merge MergeFunc) MergeFunc {
 
 // NameConflictError refuses to replace another cluster of the same name.
 func NameConflictError(name string) error {
-	return fleet.Errorf(fleet.Refused, "it has another cluster named %s", name).WithHint("name another file, or replace that cluster in it with --force")
+	return fleet.Errorf(fleet.Refused, "it contains a different cluster named %s", name).WithHint("specify another file, or replace that cluster with --force")
 }
 
 // PrepareConfigPath returns the file that kubectl or talosctl reads: the first path in envVar, or else homePath in the home
@@ -143,7 +143,7 @@ func PrepareConfigPath(envVar string, homePath ...string) (string, error) {
 	}
 	dir, err := os.UserHomeDir()
 	if err != nil {
-		return "", &term.UsageError{Text: "--merge: " + err.Error(), Hint: "name the file with -f"}
+		return "", &term.UsageError{Text: "--merge: " + err.Error(), Hint: "specify the file with -f"}
 	}
 	file := filepath.Join(append([]string{dir}, homePath...)...)
 	return file, WrapWriteError(os.MkdirAll(filepath.Dir(file), 0o700))
@@ -170,7 +170,7 @@ func ReadMergeTarget(file string) ([]byte, error) {
 // WrapMergeError adds the name of the file and a hint to err.
 func WrapMergeError(file string, err error) error {
 	if err != nil && fleet.KindOf(err) == fleet.Internal {
-		err = fleet.Errorf(fleet.Invalid, "%w", err).WithHint("name another file with -f")
+		err = fleet.Errorf(fleet.Invalid, "%w", err).WithHint("specify another file with -f")
 	}
 	return clierr.WithFileName(file, err)
 }

@@ -90,7 +90,7 @@ func Run(ctx context.Context, o Options) error {
 		return err
 	}
 	if ctx.Err() == nil {
-		fmt.Fprintln(o.Out, "\nIt stays up: press Ctrl-C to end it.")
+		fmt.Fprintln(o.Out, "\nThe demo keeps running. Press Ctrl-C to stop it.")
 	}
 
 	select {
@@ -128,7 +128,7 @@ func prepareDir(dir string) (release func(), err error) {
 		return nil, fleet.Errorf(fleet.Invalid, "--dir: %w", err)
 	}
 	if _, err := os.Stat(filepath.Join(dir, markerFile)); err != nil && len(entries) > 0 {
-		return nil, fleet.Errorf(fleet.Refused, "--dir %s is not empty and no demo made it", dir).WithHint("name another folder")
+		return nil, fleet.Errorf(fleet.Refused, "--dir %s is not empty and was not created by a demo", dir).WithHint("specify another directory")
 	}
 
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -141,7 +141,7 @@ func prepareDir(dir string) (release func(), err error) {
 	}
 
 	if !locked {
-		return nil, fleet.Errorf(fleet.Conflict, "a demo runs in --dir %s", dir).WithHint("end it first, or name another folder")
+		return nil, fleet.Errorf(fleet.Conflict, "a demo is already running in --dir %s", dir).WithHint("stop it first, or specify another directory")
 	}
 	if err := resetDir(dir); err != nil {
 		lock.Close()
@@ -204,7 +204,7 @@ func startRunner(ctx context.Context, o Options) (*runner, error) {
 		r.app, err = app.New(ctx, settings, app.Options{
 			Version: o.Version, Log: o.Log, Dial: r.sim.Dial, UserSSHPort: r.sim.SSHPort(), QuickSecrets: true,
 			ListenLogs:       func() (net.Listener, error) { return r.sim.World.Net.Listen(logsAddr) },
-			SkipRestoreStart: "the demo’s cluster is simulated, so its snapshot has no real Kubernetes in it",
+			SkipRestoreStart: "the demo cluster is simulated, so its snapshot contains no real Kubernetes data",
 			// All simulated servers share this machine's CPU.
 			Engine: workflow.Options{PollInterval: 100 * time.Millisecond, Backoff: 200 * time.Millisecond, StepTimeout: time.Minute, Lease: 90 * time.Second},
 		})
@@ -234,7 +234,7 @@ func listen(ctx context.Context, addr string) (net.Listener, error) {
 	if addr != "" {
 		l, err := config.Listen(ctx, "tcp", addr)
 		if err != nil {
-			return nil, fleet.Errorf(fleet.Invalid, "--listen: %w", err).WithHint("choose another address, or none: then a free port is taken")
+			return nil, fleet.Errorf(fleet.Invalid, "--listen: %w", err).WithHint("choose another address, or omit it to use a free port")
 		}
 		return l, nil
 	}

@@ -30,7 +30,7 @@ func (r *runner) writeEnv() error {
 		set("HETZNER_WEBSERVICE_USER", r.inventory.logins[0].User)
 		set("HETZNER_WEBSERVICE_PASSWORD", r.inventory.logins[0].Password)
 	} else {
-		b.WriteString("# talosctl and kubectl reach the nodes only if you start the demo with --expose: else they are inside the program.\n")
+		b.WriteString("# talosctl and kubectl can reach the nodes only if you start the demo with --expose.\n")
 	}
 
 	if self, err := os.Executable(); err == nil && filepath.Base(self) == "talos-manager" { // `go run` installs nothing
@@ -45,7 +45,7 @@ func (r *runner) formatNextSteps() string {
 	if strings.ContainsAny(env, " '\"$\\`&;()<>|*?[]#~!{}") {
 		env = fleet.ShellQuote(env)
 	}
-	fmt.Fprintf(&b, "Look at it:\n")
+	fmt.Fprintf(&b, "Explore:\n")
 	fmt.Fprintf(&b, "  %s   user admin, password %s\n", r.url, r.password)
 	fmt.Fprintf(&b, "  . %s && talos-manager server list\n", env)
 	if r.opts.Servers <= maxLoggingServers {
@@ -55,13 +55,13 @@ func (r *runner) formatNextSteps() string {
 		fmt.Fprintf(&b, "  %s/operations   what was done to each node, step by step\n", r.url)
 	}
 	if !r.opts.Expose {
-		fmt.Fprintf(&b, "  start it with --expose to use hcloud, talosctl and kubectl with it\n")
+		fmt.Fprintf(&b, "  start the demo with --expose to use hcloud, talosctl and kubectl\n")
 		return b.String()
 	}
 	fmt.Fprintf(&b, "  . %s && hcloud server list\n", env)
 	fmt.Fprintf(&b, "  . %s && talosctl version\n", env)
 	fmt.Fprintf(&b, "  . %s && kubectl get nodes -o wide\n", env)
 	fmt.Fprintf(&b, "  . %s && curl -u \"$HETZNER_WEBSERVICE_USER:$HETZNER_WEBSERVICE_PASSWORD\" \"$ROBOT_URL/server\"\n", env)
-	fmt.Fprintf(&b, "  servers are at their addresses of 127.0.0.0/8: SSH %d (in rescue), Talos 50000, Kubernetes 6443\n", r.sim.SSHPort())
+	fmt.Fprintf(&b, "  servers listen in 127.0.0.0/8: SSH %d (in rescue), Talos 50000, Kubernetes 6443\n", r.sim.SSHPort())
 	return b.String()
 }

@@ -55,7 +55,7 @@ func (r *runner) restartAllNodes(ctx context.Context, kubeconfig []byte) error {
 		}
 		operations = append(operations, op)
 	}
-	r.logf("%s ordered for all %d nodes", desc.Noun, len(operations))
+	r.logf("%s started for all %d nodes", desc.Noun, len(operations))
 
 	if err := r.waitForOperations(ctx, operations); err != nil {
 		return err
@@ -93,9 +93,9 @@ func (r *runner) waitForHealthy(ctx context.Context) (lastErr error) {
 
 // restartPhases are the phases of any operation that takes a node down.
 var restartPhases = []verb.Phase{
-	{Name: "waits for its turn", Steps: nil}, // starts with the first step
-	{Name: "pods move", Steps: []string{"hand over etcd's leadership"}},
-	{Name: "away", Steps: []string{"wait for its volumes"}},
+	{Name: "queued", Steps: nil}, // starts with the first step
+	{Name: "draining", Steps: []string{"hand over etcd's leadership"}},
+	{Name: "down", Steps: []string{"wait for its volumes"}},
 	{Name: "back", Steps: []string{"wait for the node"}},
 }
 
@@ -118,16 +118,16 @@ func (r *runner) formatProbeCounts() string {
 		return ""
 	}
 	answered, lost := r.probes.Totals()
-	return fmt.Sprintf("  (%d answers, %d lost)", answered, lost)
+	return fmt.Sprintf("  (%d responses, %d lost)", answered, lost)
 }
 
 // checkNoRequestsLost stops probing the service and fails if it missed a request.
 func (r *runner) checkNoRequestsLost() error {
 	pods, lost := r.probes.Stop()
 	if len(lost) > 0 {
-		return fleet.Errorf(fleet.Internal, "the service did not answer %d times; the first time: %s", len(lost), lost[0])
+		return fleet.Errorf(fleet.Internal, "%d requests to the service failed; the first: %s", len(lost), lost[0])
 	}
 	answered, _ := r.probes.Totals()
-	r.logf("the service answered all %d questions; %d pods took turns", answered, len(pods))
+	r.logf("the service responded to all %d requests, from %d pods", answered, len(pods))
 	return nil
 }

@@ -46,13 +46,13 @@ func (r *runner) startProbedService(ctx context.Context, kubeconfig []byte) erro
 		return err
 	}
 	r.probes = answers.StartCounter(ctx, pods.EndpointSlices(metav1.NamespaceDefault), r.sim.World.Net.DialContext, serviceName, probeInterval)
-	err = wait.Until(ctx, "both pods of the service to answer", probeInterval, func(context.Context) (bool, error) {
+	err = wait.Until(ctx, "both pods of the service to respond", probeInterval, func(context.Context) (bool, error) {
 		return r.probes.CountAnsweringPods() == servicePods, nil
 	})
 	if err != nil {
 		return err
 	}
-	r.logf("service %s: each of its %d pods is asked %d times a second", serviceName, servicePods, time.Second/probeInterval)
+	r.logf("service %s: probing each of its %d pods %d times per second", serviceName, servicePods, time.Second/probeInterval)
 	return nil
 }
 
@@ -95,7 +95,7 @@ func deployService(ctx context.Context, config *rest.Config) error {
 		return err
 	}
 	if _, err := services.Services(metav1.NamespaceDefault).Create(ctx, service, metav1.CreateOptions{}); err != nil {
-		return fmt.Errorf("make the service: %w", err)
+		return fmt.Errorf("create the service: %w", err)
 	}
 	return nil
 }

@@ -36,22 +36,22 @@ func (r *runner) timeoutError() error {
 	}
 	var pending []string
 	for _, op := range active.Items {
-		pending = append(pending, fmt.Sprintf("%s is at %q", op.Subject(), op.Step))
+		pending = append(pending, fmt.Sprintf("%s is at %q", op.Subject(), verb.StepTitle(op.Step)))
 	}
 	slices.Sort(pending)
 	if more := len(pending) - 5; more > 0 {
 		pending = append(pending[:5], fmt.Sprintf("and %d more", more))
 	}
 	if len(pending) == 0 {
-		pending = []string{"no operation is under way"}
+		pending = []string{"no active operations"}
 	}
 	return fleet.Errorf(fleet.Unavailable, "the cluster is not healthy after %s: %s: %w", r.opts.Timeout, strings.Join(pending, ", "), context.DeadlineExceeded).
-		WithHint("give it more time with --timeout; %s shows what happened", filepath.Join(r.opts.Dir, "manager.log"))
+		WithHint("increase --timeout; see %s for details", filepath.Join(r.opts.Dir, "manager.log"))
 }
 
 func (r *runner) runStory(ctx context.Context) error {
-	fmt.Fprintf(r.opts.Out, "Talos Manager on a simulated Hetzner, %g times faster than life\n\n", r.opts.Speed)
-	fmt.Fprintf(r.opts.Out, "  web page  %s   (user admin, password %s)\n", r.url, r.password)
+	fmt.Fprintf(r.opts.Out, "Talos Manager on a simulated Hetzner, at %g times real speed\n\n", r.opts.Speed)
+	fmt.Fprintf(r.opts.Out, "  console   %s   (user admin, password %s)\n", r.url, r.password)
 	fmt.Fprintf(r.opts.Out, "  files     %s\n\n", r.opts.Dir)
 	if err := r.writeEnv(); err != nil {
 		return err
@@ -192,15 +192,15 @@ func (r *runner) startInstalls(ctx context.Context) ([]client.Operation, error) 
 // stepMessages maps the notable steps to the line printed when they finish. The web page shows all steps.
 var stepMessages = map[string]string{
 	"reach the rescue system": "in the rescue system",
-	"write the image":         "image written and read back",
-	"hand over the config":    "has its machine config",
-	"check the node":          "runs Talos",
+	"write the image":         "image written and verified",
+	"hand over the config":    "machine config delivered",
+	"check the node":          "running Talos",
 	"bootstrap etcd":          "etcd bootstrapped, once",
-	"label the node":          "Ready, labelled and tainted",
+	"label the node":          "Ready, labeled and tainted",
 	// in the other stories
-	"wait for its volumes": "its pods have moved",
-	"wait for Talos":       "runs Talos again",
-	"uncordon the node":    "takes pods again",
+	"wait for its volumes": "drained",
+	"wait for Talos":       "running Talos again",
+	"uncordon the node":    "uncordoned",
 }
 
 // waitForOperations follows all operations to their end. It answers no questions: a question or a failure ends the demo.
@@ -228,7 +228,7 @@ func (r *runner) followOperation(ctx context.Context, mu *sync.Mutex, id, subjec
 		mu.Lock()
 		defer mu.Unlock()
 		if e.Line != nil && strings.Contains(e.Line.Text, "did not start within") {
-			r.logf("%-16s %s", subject, "restarted once more: "+e.Line.Text)
+			r.logf("%-16s %s", subject, "restarted again: "+e.Line.Text)
 		}
 		if e.Operation == nil {
 			return

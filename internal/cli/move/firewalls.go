@@ -21,8 +21,8 @@ func (c *dataCopy) checkFirewalls(ctx context.Context, s *store.Store, records *
 	for id, f := range records.Firewalls {
 		name := records.Clusters[id].Name
 		if slices.ContainsFunc(sources, func(a netip.Addr) bool { return !firewall.AdmitsManager(f.Ingress, a) }) {
-			return fleet.Errorf(fleet.Refused, "the firewall of cluster %s would shut the manager out of all nodes: it does not let in %s", name, p.Server).
-				WithHint("open Talos' API first: %s. After the move, repeat that with --manager-cidr measured", fleet.Command("cluster firewall", name, "on", "--manager-cidr", firewall.WordEverywhere))
+			return fleet.Errorf(fleet.Refused, "the firewall of cluster %s would lock the manager out of all nodes: it does not allow %s", name, p.Server).
+				WithHint("open the Talos API first: %s. After the move, repeat that with --manager-cidr measured", fleet.Command("cluster firewall", name, "on", "--manager-cidr", firewall.WordEverywhere))
 		}
 		if err := c.checkFirewallInEffect(ctx, s, name, f); err != nil {
 			return err
@@ -38,7 +38,7 @@ func (c *dataCopy) checkFirewallInEffect(ctx context.Context, s *store.Store, cl
 		return err
 	}
 	if len(last) > 0 && last[0].State != fleet.Succeeded {
-		return fleet.Errorf(fleet.Refused, "the update of the firewall of cluster %s has stopped, so some servers may shut the manager out after the move", cluster).
+		return fleet.Errorf(fleet.Refused, "the firewall update of cluster %s did not finish, so some servers may lock the manager out after the move", cluster).
 			WithHint("let operation %s finish first", last[0].ID)
 	}
 
@@ -50,7 +50,7 @@ func (c *dataCopy) checkFirewallInEffect(ctx context.Context, s *store.Store, cl
 		}
 	}
 	if len(behind) > 0 {
-		c.warnf("These nodes have older firewall rules, which may shut the manager out for good after the move: %s. Bring them back first.", fleet.JoinTruncated(behind, 5))
+		c.warnf("These nodes have outdated firewall rules, which may permanently lock the manager out after the move: %s. Recover them first.", fleet.JoinTruncated(behind, 5))
 	}
 	return err
 }

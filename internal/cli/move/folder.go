@@ -41,15 +41,15 @@ func (f folder) owner() string {
 }
 
 func (f folder) noManagerError() error {
-	return fleet.Errorf(fleet.NotFound, "there is no manager's database in %s", f).
-		WithHint("name its folder with --data-dir. If it uses Postgres, %s", postgresHint)
+	return fleet.Errorf(fleet.NotFound, "no manager database found in %s", f).
+		WithHint("specify its directory with --data-dir. If it uses Postgres, %s", postgresHint)
 }
 
 // check returns an error if the folder has no manager that a move can stop.
 func (f folder) check(ctx context.Context) error {
 	if f.has(movedDatabase) {
-		return fleet.Errorf(fleet.Conflict, "%s is left from an earlier move", f.path(movedDatabase)).
-			WithHint("take it out of the folder if the manager runs without it; else see \"Move it back\" in docs/getting-started/install-manager.md")
+		return fleet.Errorf(fleet.Conflict, "%s remains from an earlier move", f.path(movedDatabase)).
+			WithHint("if the manager runs without it, move it out of the directory; otherwise see \"Move it back\" in docs/getting-started/install-manager.md")
 	}
 	if !f.has(store.FileName) {
 		return f.noManagerError()
@@ -60,8 +60,8 @@ func (f folder) check(ctx context.Context) error {
 
 	unlock, err := store.Lock(ctx, string(f))
 	if fleet.KindOf(err) == fleet.Conflict {
-		return fleet.Errorf(fleet.Conflict, "the manager of %s is still starting, or is an earlier release", f).
-			WithHint("restart it with this program and all its settings, then try again")
+		return fleet.Errorf(fleet.Conflict, "the manager in %s is still starting, or is an earlier release", f).
+			WithHint("restart it with this binary and all its settings, then try again")
 	}
 	if err == nil {
 		unlock()
@@ -75,7 +75,7 @@ func (f folder) stopManager(ctx context.Context) (unlock func(), err error) {
 	defer cancel()
 
 	signaled := 0 // a second signal would end the manager at once
-	err = wait.Until(ctx, "the manager here to stop", 50*time.Millisecond, func(ctx context.Context) (bool, error) {
+	err = wait.Until(ctx, "the local manager to stop", 50*time.Millisecond, func(ctx context.Context) (bool, error) {
 		if r, ok := app.FindRunning(string(f)); ok && r.PID != signaled {
 			signaled = r.PID
 			return false, terminate(r)
@@ -98,7 +98,7 @@ func terminate(r app.Running) error {
 		}
 	}
 	if err != nil && !errors.Is(err, os.ErrProcessDone) {
-		return fleet.Errorf(fleet.Refused, "stop the manager here (process %d): %w", r.PID, err).WithHint("stop it yourself, then repeat the command")
+		return fleet.Errorf(fleet.Refused, "stop the local manager (process %d): %w", r.PID, err).WithHint("stop it manually, then repeat the command")
 	}
 	return nil
 }
@@ -107,7 +107,7 @@ func terminate(r app.Running) error {
 // a directory, whatever its flags.
 func (f folder) disableDatabase() error {
 	if f.has(store.FileName + "-wal") { // SQLite removes it with the last connection
-		return fleet.Errorf(fleet.Conflict, "another program has %s open", f.path(store.FileName)).WithHint("end that program")
+		return fleet.Errorf(fleet.Conflict, "another process has %s open", f.path(store.FileName)).WithHint("stop that process")
 	}
 	if err := os.Rename(f.path(store.FileName), f.path(movedDatabase)); err != nil {
 		return err
@@ -123,7 +123,7 @@ func (f folder) restore() error {
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fleet.Errorf(fleet.Unavailable, "roll back the move in %s: %w", f, err).
-			WithHint("nothing runs on the server. To use the manager here, put %s back as %s, and delete %s", movedDatabase, store.FileName, app.MoveMarkFile)
+			WithHint("nothing is running on the server. To use the local manager, rename %s to %s, and delete %s", movedDatabase, store.FileName, app.MoveMarkFile)
 	}
 	return nil
 }

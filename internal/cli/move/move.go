@@ -78,7 +78,7 @@ const postgresHint = "install a manager on the server with the same DATABASE_URL
 
 func (m *Move) resume() (err error) {
 	if !m.lock.Locked() {
-		return fleet.Errorf(fleet.Conflict, "another move of %s is running", m.folder).WithHint("wait for it, or end it and repeat the command")
+		return fleet.Errorf(fleet.Conflict, "another move of %s is running", m.folder).WithHint("wait for it, or stop it and repeat the command")
 	}
 	if m.Mark, err = app.ReadMoveMark(string(m.folder)); err != nil {
 		return err
@@ -86,7 +86,7 @@ func (m *Move) resume() (err error) {
 
 	switch {
 	case m.Mark.State == app.MoveCopying:
-		m.Progress("an earlier move to %s was interrupted before anything started there: the manager may run here again", m.Mark.Server)
+		m.Progress("an earlier move to %s was interrupted before anything started there: the local manager can run again", m.Mark.Server)
 		m.Mark = app.MoveMark{}
 		return m.folder.restore()
 	case m.Mark.State == app.MoveDone && (m.Mark.Server != m.Server || m.Mark.URL != m.url):
@@ -103,7 +103,7 @@ func (m *Move) HandOver(ctx context.Context, p *Plan) error {
 	m.Mark = app.MoveMark{ID: m.folder.owner() + "-" + fleet.NewID(), State: app.MoveCopying, Server: m.Server, URL: m.url, TokenName: m.TokenName}
 	if err := m.sendProgram(ctx, p); err != nil {
 		m.discard(ctx)
-		return withAdvice(err, "The manager here was not touched")
+		return withAdvice(err, "The local manager was not changed")
 	}
 
 	if err := m.stopAndSend(ctx, p); err != nil {
@@ -114,7 +114,7 @@ func (m *Move) HandOver(ctx context.Context, p *Plan) error {
 		if _, running := app.FindRunning(string(m.folder)); running {
 			return withAdvice(err, "Nothing has moved")
 		}
-		return withAdvice(err, "Nothing has moved, but the manager here is stopped: repeat the command, or start it as you did before (`talos-manager up` or `serve`)")
+		return withAdvice(err, "Nothing has moved, but the local manager is stopped: repeat the command, or start it as before (`talos-manager up` or `serve`)")
 	}
 	return nil
 }
@@ -123,7 +123,7 @@ func (m *Move) stopAndSend(ctx context.Context, p *Plan) error {
 	if err := m.folder.writeMark(m.Mark); err != nil {
 		return err
 	}
-	m.Progress("stopping the manager here")
+	m.Progress("stopping the local manager")
 	unlock, err := m.folder.stopManager(ctx)
 	if err != nil {
 		return err
@@ -160,7 +160,7 @@ func (m *Move) discard(ctx context.Context) {
 func (m *Move) Start(ctx context.Context, https HTTPS, timeout time.Duration) error {
 	m.Progress("starting the manager on %s", m.Server)
 	if _, err := m.server.run(ctx, "start", m.Mark.ID, nil); err != nil {
-		return withAdvice(err, fmt.Sprintf("The manager is handed over to %s and may run there, so it does not start here. "+
+		return withAdvice(err, fmt.Sprintf("The manager was handed over to %s and may be running there, so it will not start locally. "+
 			"Repeat the command to finish, or see \"Move it back\" in docs/getting-started/install-manager.md", m.Mark.Server))
 	}
 
@@ -194,23 +194,23 @@ func (m *Move) Start(ctx context.Context, https HTTPS, timeout time.Duration) er
 // explainNoAnswer adds the state of the service and the errors in its log to err, the last error at the public name.
 func (m *Move) explainNoAnswer(ctx context.Context, err error) error {
 	if e, ok := errors.AsType[*client.Error](err); ok && e.Kind == client.Unauthorized {
-		err = fmt.Errorf("another manager answers at %s", m.url)
+		err = fmt.Errorf("a different manager responds at %s", m.url)
 	}
 	report, _ := m.server.run(ctx, "report", m.Mark.ID, nil) // without it, the first error must do
 
-	text := fmt.Sprintf("the manager has moved to %s, but is not reachable under its name: %v", m.Server, err)
+	text := fmt.Sprintf("the manager has moved to %s, but is not reachable at its public name: %v", m.Server, err)
 	switch state := report.get("state"); state {
 	case "":
 	case "active":
-		text = fmt.Sprintf("the manager runs on %s, but is not reachable under its name: %v", m.Server, err)
+		text = fmt.Sprintf("the manager is running on %s, but is not reachable at its public name: %v", m.Server, err)
 	default:
 		text = fmt.Sprintf("the manager has moved to %s, but its service does not stay up (%s)", m.Server, state)
 	}
 	if lines := report["log"]; len(lines) > 0 {
-		text += "\nits log says:\n  " + strings.Join(lines[max(0, len(lines)-3):], "\n  ")
+		text += "\nits log ends with:\n  " + strings.Join(lines[max(0, len(lines)-3):], "\n  ")
 	}
 	return fleet.Errorf(fleet.Unavailable, "%s", text).WithHint("check DNS, firewall and proxy, and %s on the server (after a change: systemctl restart talos-manager). "+
-		"Then repeat the command to finish. The manager does not start here again", remoteEnvFile)
+		"Then repeat the command to finish. The local manager will not start again", remoteEnvFile)
 }
 
 // Finish records that the move is done. It deletes the move's API token unless keepToken is set.

@@ -93,11 +93,11 @@ func (m *Move) Check(ctx context.Context, https HTTPS) (*Plan, error) {
 func (p *Plan) checkHTTPS(publicPort string) error {
 	host, port, err := net.SplitHostPort(p.Listen)
 	if n, _ := strconv.Atoi(port); err != nil || n < 1 || n > 65535 {
-		return fleet.Errorf(fleet.Invalid, "--listen: %q is not an address with a port", p.Listen).WithHint("write it as 127.0.0.1:8080")
+		return fleet.Errorf(fleet.Invalid, "--listen: %q is not an address with a port", p.Listen).WithHint("use the form 127.0.0.1:8080")
 	}
 	if p.ACMEEmail == "" {
 		if isWildcard(host) || fleet.IsPublicHost(host) {
-			p.Warnings = append(p.Warnings, fmt.Sprintf("On %s, the web page and the API are open to the internet in plain HTTP. "+
+			p.Warnings = append(p.Warnings, fmt.Sprintf("On %s, the console and the API are exposed to the internet over plain HTTP. "+
 				"Close that port with a firewall, or use --listen 127.0.0.1:8080.", p.Listen))
 		}
 		return nil
@@ -105,13 +105,13 @@ func (p *Plan) checkHTTPS(publicPort string) error {
 
 	if port != publicPort {
 		return fleet.Errorf(fleet.Invalid, "--host has port %s, but the manager would listen on port %s", publicPort, port).
-			WithHint("with --acme-email, leave out --listen and the port of --host: Let's Encrypt connects to port 443")
+			WithHint("with --acme-email, omit --listen and the port in --host: Let's Encrypt connects to port 443")
 	}
 	if _, err := mail.ParseAddress(p.ACMEEmail); err != nil {
-		return fleet.Errorf(fleet.Invalid, "--acme-email: %q is not an e-mail address", p.ACMEEmail).WithHint("write it as ops@example.com")
+		return fleet.Errorf(fleet.Invalid, "--acme-email: %q is not an email address", p.ACMEEmail).WithHint("use the form ops@example.com")
 	}
 	if _, err := netip.ParseAddr(p.hostname); err == nil {
-		return fleet.Errorf(fleet.Invalid, "--host: the certificate needs a name, and %s is an address", p.hostname).WithHint("create a DNS record for the server")
+		return fleet.Errorf(fleet.Invalid, "--host: the certificate needs a DNS name, but %s is an IP address", p.hostname).WithHint("create a DNS record for the server")
 	}
 	return nil
 }
@@ -128,19 +128,19 @@ func (p *Plan) checkServer(f facts) error {
 	case f.get("system") != "Linux" || f.get("systemd") == "":
 		return fleet.Errorf(fleet.Refused, "%s does not run Linux with systemd", p.Server).WithHint("choose a server with Debian or Ubuntu, for example")
 	case f.get("missing") != "":
-		return fleet.Errorf(fleet.Refused, "%s lacks these programs: %s", p.Server, strings.Join(f["missing"], ", ")).WithHint("install them there")
+		return fleet.Errorf(fleet.Refused, "%s is missing these commands: %s", p.Server, strings.Join(f["missing"], ", ")).WithHint("install them there")
 	case f.get("taken") != "":
-		return fleet.Errorf(fleet.Conflict, "%s seems to have a manager already: %s", p.Server, strings.Join(f["taken"], "; ")).
-			WithHint("a move overwrites nothing. Choose another server; or, if you do not need that manager, disable its service, and move its data and settings away")
+		return fleet.Errorf(fleet.Conflict, "%s already appears to have a manager: %s", p.Server, strings.Join(f["taken"], "; ")).
+			WithHint("a move never overwrites data. Choose another server or, if you do not need that manager, disable its service and move its data and settings elsewhere")
 	case unit != "" && unit != fmt.Sprintf("%x", sha256.Sum256([]byte(deploy.Unit))):
-		return fleet.Errorf(fleet.Conflict, "%s has its own /etc/systemd/system/talos-manager.service", p.Server).WithHint("a move overwrites nothing: move that file away")
+		return fleet.Errorf(fleet.Conflict, "%s has its own /etc/systemd/system/talos-manager.service", p.Server).WithHint("a move never overwrites files: move that file elsewhere")
 	case !p.canBind(p.Listen):
-		return fleet.Errorf(fleet.Invalid, "--listen: %s has no address %s", p.Server, hostOf(p.Listen)).WithHint("write it as 127.0.0.1:8080")
+		return fleet.Errorf(fleet.Invalid, "--listen: %s has no address %s", p.Server, hostOf(p.Listen)).WithHint("use the form 127.0.0.1:8080")
 	}
 
 	if err := p.checkPortFree(p.Listen); err != nil {
 		return fleet.Errorf(fleet.Conflict, "%w", err).
-			WithHint("choose a free port with --listen. If a proxy serves HTTPS there, leave out --acme-email, and let it forward to --listen 127.0.0.1:8080")
+			WithHint("choose a free port with --listen. If a proxy serves HTTPS there, omit --acme-email and have it forward to --listen 127.0.0.1:8080")
 	}
 	return nil
 }
@@ -166,7 +166,7 @@ func (m *Move) planProgram(p *Plan, f facts) (err error) {
 	}
 	info, err := os.Stat(p.Program)
 	if err != nil || !info.Mode().IsRegular() {
-		return fleet.Errorf(fleet.NotFound, "--binary: there is no file %s", p.Program).WithHint("`make release` writes the programs to dist/")
+		return fleet.Errorf(fleet.NotFound, "--binary: file %s not found", p.Program).WithHint("`make release` writes the binaries to dist/")
 	}
 	p.programSize, p.Replaces = info.Size(), parseBuild(f).Version
 	return nil
@@ -176,7 +176,7 @@ func (m *Move) planProgram(p *Plan, f facts) (err error) {
 func (p *Plan) checkName(ctx context.Context, port string) error {
 	found, err := net.DefaultResolver.LookupNetIP(ctx, "ip", p.hostname)
 	if err != nil {
-		return fleet.Errorf(fleet.Invalid, "the name %s does not resolve: %w", p.hostname, err).WithHint("create a DNS record with the server's address, and wait until it is known")
+		return fleet.Errorf(fleet.Invalid, "the name %s does not resolve: %w", p.hostname, err).WithHint("create a DNS record with the server's address, and wait for it to propagate")
 	}
 	var own, foreign []string
 	for _, a := range found {
@@ -199,7 +199,7 @@ func (p *Plan) checkName(ctx context.Context, port string) error {
 	case err == nil:
 		return conn.Close()
 	case !errors.Is(err, syscall.ECONNREFUSED):
-		p.Warnings = append(p.Warnings, fmt.Sprintf("Port %s of the server does not answer. If a firewall closes it, open it first.", port))
+		p.Warnings = append(p.Warnings, fmt.Sprintf("Port %s on the server is unreachable. If a firewall blocks it, open it first.", port))
 	case p.ACMEEmail == "":
 		p.Warnings = append(p.Warnings, fmt.Sprintf("No proxy listens on port %s of the server yet.", port))
 	}
@@ -216,7 +216,7 @@ func (p *Plan) checkRoom(f facts, c *dataCopy) error {
 		{"free-data", "/var/lib", p.programSize + c.size + 3*c.dbSize + spareBytes}, // usually both are on one disk
 	} {
 		if kib, _ := strconv.ParseInt(f.get(disk.fact), 10, 64); kib*1024 < disk.need {
-			return fleet.Errorf(fleet.Refused, "%s has %d MB free in %s, and the manager needs %d MB", p.Server, kib*1024/1e6, disk.dir, megabytes(disk.need)).WithHint("make room there")
+			return fleet.Errorf(fleet.Refused, "%s has %d MB free in %s, and the manager needs %d MB", p.Server, kib*1024/1e6, disk.dir, megabytes(disk.need)).WithHint("free up space there")
 		}
 	}
 	return nil

@@ -44,9 +44,9 @@ func (m *Move) chooseProgram(f facts) (string, error) {
 	case m.Build.equal(parseBuild(f)):
 		return "", nil
 	case !known:
-		return "", fleet.Errorf(fleet.Refused, "%s has the architecture %s", m.Server, f.get("machine")).WithHint("choose a server with amd64 or arm64")
+		return "", fleet.Errorf(fleet.Refused, "%s has the unsupported architecture %s", m.Server, f.get("machine")).WithHint("choose a server with amd64 or arm64")
 	}
-	return "", fleet.Errorf(fleet.Refused, "this program is for %s/%s, but %s needs linux/%s, and has no talos-manager %s", runtime.GOOS, runtime.GOARCH, m.Server, arch, m.Build.Version).
+	return "", fleet.Errorf(fleet.Refused, "this binary is for %s/%s, but %s needs linux/%s, and has no talos-manager %s", runtime.GOOS, runtime.GOARCH, m.Server, arch, m.Build.Version).
 		WithHint("build it from the same source with `TARGETS=linux/%s make release`, and add --binary dist/talos-manager-*-linux-%[1]s", arch)
 }
 
@@ -61,17 +61,17 @@ func (m *Move) sendProgram(ctx context.Context, p *Plan) error {
 	}
 	defer file.Close()
 
-	m.Progress("sending the program (%d MB)", megabytes(p.programSize))
+	m.Progress("sending the binary (%d MB)", megabytes(p.programSize))
 	f, err := m.server.run(ctx, "receive-program", m.Mark.ID, file)
 	if err != nil {
 		return err
 	}
-	const hint = "give --binary a file from `make release` of this program's source, for the server's architecture"
+	const hint = "set --binary to a `make release` build of the same source, for the server's architecture"
 	switch sent := parseBuild(f); {
 	case sent.Version == "":
 		return fleet.Errorf(fleet.Invalid, "%s does not run on %s", p.Program, m.Server).WithHint(hint)
 	case sent != m.Build && !sent.equal(m.Build):
-		return fleet.Errorf(fleet.Invalid, "%s is version %s, but this program is %s", p.Program, sent.Version, m.Build.Version).WithHint(hint)
+		return fleet.Errorf(fleet.Invalid, "%s is version %s, but this binary is %s", p.Program, sent.Version, m.Build.Version).WithHint(hint)
 	}
 	return nil
 }

@@ -35,7 +35,7 @@ func (c *dataCopy) checkRecords(ctx context.Context, s *store.Store, last map[st
 	}
 	c.checkPatches(records.Layers(""), last)
 	if old := last["HOST"]; old != "" && !strings.EqualFold(withScheme(old), p.URL) {
-		c.warnf("Nodes that pulled their machine config ask %s again after a reset, unless they were upgraded since. "+
+		c.warnf("Nodes that pulled their machine config request it from %s again after a reset, unless they have since been upgraded. "+
 			"Keep that name until all are upgraded: its next owner could configure them.", withScheme(old))
 		if err := c.checkStoppedInstalls(ctx, s, withScheme(old)); err != nil {
 			return err
@@ -50,8 +50,8 @@ func checkIdle(ctx context.Context, s *store.Store) error {
 		return err
 	}
 	names := lists.Map(active, func(op fleet.Operation) string { return op.Kind + " " + op.ID })
-	return fleet.Errorf(fleet.Conflict, "operations have not ended: %s", fleet.JoinTruncated(names, 3)).
-		WithHint("let them end, or cancel them: %s", fleet.Command("operation list", ""))
+	return fleet.Errorf(fleet.Conflict, "operations are still active: %s", fleet.JoinTruncated(names, 3)).
+		WithHint("wait for them, or cancel them: %s", fleet.Command("operation list", ""))
 }
 
 // checkOwnServers refuses a destination that the manager would wipe.
@@ -101,17 +101,17 @@ func (c *dataCopy) checkDiskKeys(ctx context.Context, s *store.Store, layers []f
 
 	switch {
 	case listen == "" && len(uses) > 0:
-		c.warnf("There are kms keys in %s. If their key server is on this computer, these disks need it there.", fleet.JoinTruncated(uses, 3))
+		c.warnf("There are kms keys in %s. If their key server is on the local machine, these disks still depend on it.", fleet.JoinTruncated(uses, 3))
 	case listen == "":
 	case len(uses) > 0:
-		return fleet.Errorf(fleet.Refused, "encrypted disks would no longer open after the move: KMS_LISTEN is set, and there are kms keys in %s", fleet.JoinTruncated(uses, 3)).
-			WithHint("change these disks to another kind of key first, and back to kms after the move: docs/guides/security.md. " +
+		return fleet.Errorf(fleet.Refused, "encrypted disks could not be unlocked after the move: KMS_LISTEN is set, and there are kms keys in %s", fleet.JoinTruncated(uses, 3)).
+			WithHint("switch these disks to another key type first, and back to kms after the move: docs/guides/security.md. " +
 				"If they use another key server, restart the manager without KMS_LISTEN")
 	case len(unapplied) > 0:
 		return fleet.Errorf(fleet.Refused, "KMS_LISTEN is set, and nodes with unapplied changes may still get their disk keys from this manager: %s", fleet.JoinTruncated(unapplied, 3)).
-			WithHint("apply the changes first, and reboot the nodes that wait for it")
+			WithHint("apply the changes first, and reboot the nodes that require it")
 	default:
-		c.warnf("KMS_LISTEN is set, but no patch or node is known to have a kms key. A disk that still has only such a key will not open after the move.")
+		c.warnf("KMS_LISTEN is set, but no patch or node is known to have a kms key. A disk that still has only a kms key cannot be unlocked after the move.")
 	}
 	return nil
 }
@@ -136,7 +136,7 @@ func (c *dataCopy) checkPatches(layers []fleet.Layer, last map[string]string) {
 			continue
 		}
 		if uses := fleet.JoinTruncated(findAddresses(layers, port), 3); uses != "" {
-			c.warnf("Nodes will still use %s (%s). Unless that will lead to the server, change it after the move, and apply it.", uses, setting)
+			c.warnf("Nodes will still use %s (%s). Unless that will point to the server, update and apply it after the move.", uses, setting)
 		}
 	}
 }
@@ -179,7 +179,7 @@ func (c *dataCopy) checkStoppedInstalls(ctx context.Context, s *store.Store, old
 	}
 
 	names, err := s.ServerNames(ctx, ids)
-	c.warnf("Installs have stopped on %s. These servers may ask %s for their machine config: after the move, install them again instead of retrying.",
+	c.warnf("Installs did not finish on %s. These servers may request their machine config from %s: after the move, reinstall them instead of retrying.",
 		fleet.JoinTruncated(slices.Sorted(maps.Values(names)), 5), oldURL)
 	return err
 }
@@ -195,7 +195,7 @@ func (c *dataCopy) checkBackupPlans(ctx context.Context, s *store.Store) error {
 			return err
 		}
 		if plan.Destination != "" && !fleet.IsBucket(plan.Destination) {
-			c.warnf("The backups of cluster %s stay here, in %s. New ones fail until you name S3 storage or a folder on the server: %s",
+			c.warnf("The backups of cluster %s stay on the local machine, in %s. New backups fail until you set S3 storage or a directory on the server: %s",
 				cluster.Name, plan.Destination, fleet.Command("cluster backup plan", cluster.Name, "--to="+remoteDataDir+"/cluster-backups"))
 		}
 	}

@@ -66,16 +66,16 @@ func (c *dataCopy) addSettings(last map[string]string, p *Plan) error {
 func (c *dataCopy) adaptPaths(all map[string]string) error {
 	if dir := all["BACKUP_DIR"]; dir != "" {
 		all["BACKUP_DIR"] = remoteDataDir + "/backups"
-		c.warnf("The manager's daily backups in %s stay here. New ones go to %s on the server: copy them elsewhere.", dir, all["BACKUP_DIR"])
+		c.warnf("The manager's daily backups in %s are not moved. New ones go to %s on the server: copy them elsewhere.", dir, all["BACKUP_DIR"])
 	}
 	if file := all["MIRROR_LOGINS"]; file != "" {
 		if err := c.addFile("data/mirror-logins.json", file); err != nil {
-			return fleet.Errorf(fleet.NotFound, "setting MIRROR_LOGINS: %w", err).WithHint("put the file back, or restart the manager without this setting")
+			return fleet.Errorf(fleet.NotFound, "setting MIRROR_LOGINS: %w", err).WithHint("restore the file, or restart the manager without this setting")
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		if strings.HasPrefix(name, "OTEL_") && (strings.HasSuffix(name, "_CERTIFICATE") || strings.HasSuffix(name, "_KEY")) {
-			return fleet.Errorf(fleet.Refused, "%s names a file on this computer, which does not move", name).
+			return fleet.Errorf(fleet.Refused, "%s refers to a local file, which is not moved", name).
 				WithHint("restart the manager without the OTEL_ variables, and set them on the server after the move")
 		}
 	}
@@ -90,7 +90,7 @@ func (c *dataCopy) adaptAddresses(all map[string]string, p *Plan) error {
 		}
 		if !p.canBind(listen) { // all addresses instead would open a private port to the internet
 			delete(all, name)
-			c.warnf("%s=%s does not move: the server has no such address. Set it in %s afterwards.", name, listen, remoteEnvFile)
+			c.warnf("%s=%s is not moved: the server has no such address. Set it in %s afterward.", name, listen, remoteEnvFile)
 			continue
 		}
 		if err := p.checkPortFree(listen); err != nil {
@@ -105,7 +105,7 @@ func (c *dataCopy) adaptAddresses(all map[string]string, p *Plan) error {
 		}
 	}
 	if len(loopback) > 0 {
-		c.warnf("These settings have a loopback address, which will mean the server and no longer this computer: %s.", strings.Join(loopback, ", "))
+		c.warnf("These settings use a loopback address, which will refer to the server instead of the local machine: %s.", strings.Join(loopback, ", "))
 	}
 	return nil
 }
@@ -139,7 +139,7 @@ func (m *Move) CheckSettings(ctx context.Context, https HTTPS) error {
 	if len(edits) == 0 {
 		return nil
 	}
-	return fleet.Errorf(fleet.Conflict, "the manager is handed over to %s with other settings than these flags give", m.Server).
+	return fleet.Errorf(fleet.Conflict, "the manager was handed over to %s with settings that differ from these flags", m.Server).
 		WithHint("in %s there, change %s. Run `systemctl restart talos-manager` there, and repeat the command. Or repeat it with the server's values",
 			remoteEnvFile, strings.Join(edits, ", "))
 }
@@ -185,7 +185,7 @@ func oldURLs(last map[string]string) (all []string) {
 func parseHost(host string) (string, error) {
 	u, err := url.Parse(withScheme(host))
 	if err != nil || u.Scheme != "https" || u.Hostname() == "" || u.String() != "https://"+u.Host {
-		return "", fleet.Errorf(fleet.Invalid, "--host: %q is not a name for HTTPS", host).WithHint("write it as manager.example.com")
+		return "", fleet.Errorf(fleet.Invalid, "--host: %q is not a valid HTTPS hostname", host).WithHint("use the form manager.example.com")
 	}
 	return strings.ToLower(u.String()), nil
 }

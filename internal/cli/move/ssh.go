@@ -32,7 +32,7 @@ type server string
 func (s server) validate() error {
 	if s == "" || strings.HasPrefix(string(s), "-") || strings.ContainsFunc(string(s), func(r rune) bool { return r <= ' ' }) {
 		return fleet.Errorf(fleet.Invalid, "%q is not an SSH destination", string(s)).
-			WithHint("write USER@SERVER, ssh://USER@SERVER:PORT, or a name from ~/.ssh/config")
+			WithHint("use USER@SERVER, ssh://USER@SERVER:PORT, or a host from ~/.ssh/config")
 	}
 	return nil
 }
@@ -77,11 +77,11 @@ func (s server) explain(err error, stderr string) error {
 	why := cmp.Or(stderr, err.Error())
 	switch {
 	case errors.Is(err, exec.ErrNotFound):
-		return fleet.Errorf(fleet.NotFound, "this computer has no program ssh").WithHint("install the OpenSSH client")
+		return fleet.Errorf(fleet.NotFound, "ssh is not installed on the local machine").WithHint("install the OpenSSH client")
 	case !ok:
 		return err
 	case exit.ExitCode() == exitSSH:
-		return fleet.Errorf(fleet.Unavailable, "ssh %s: %s", s, why).WithHint("this must work first: ssh %s true", s)
+		return fleet.Errorf(fleet.Unavailable, "ssh %s: %s", s, why).WithHint("check that this works: ssh %s true", s)
 	case exit.ExitCode() == exitNotRoot:
 		return fleet.Errorf(fleet.Forbidden, "%s is not root, and cannot use sudo without a password: %s", s, why).
 			WithHint("log in as root, or give the user NOPASSWD in sudoers")

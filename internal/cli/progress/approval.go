@@ -17,7 +17,7 @@ func AwaitsApproval(o client.Operation) bool {
 
 // ApprovalHint returns the two ways to go on with an operation that waits for a second person.
 func ApprovalHint(id string) string {
-	return fmt.Sprintf("a second person runs: talos-manager operation approve %s\nif you are alone: talos-manager operation approve %[1]s --break-glass --reason WHY", id)
+	return fmt.Sprintf("another user must run: talos-manager operation approve %s\nif no approver is available: talos-manager operation approve %[1]s --break-glass --reason REASON", id)
 }
 
 // announceApproval tells the user at a terminal that o waits for a second person. It does not prompt, because the user who waits is
@@ -25,7 +25,7 @@ func ApprovalHint(id string) string {
 func (a *Asker) announceApproval(o client.Operation) {
 	a.announcedApprovals = append(a.announcedApprovals, o.ID+o.Question)
 	text, _, _ := strings.Cut(o.Question, " To approve, answer ")
-	a.Notef("\n%s\n%s\nWaiting. If you stop this command, the operation goes on waiting.\n", term.StripControlChars(term.WrapText(text, term.MaxTextWidth)), ApprovalHint(o.ID))
+	a.Notef("\n%s\n%s\nAwaiting approval. If you stop this command, the operation keeps waiting.\n", term.StripControlChars(term.WrapText(text, term.MaxTextWidth)), ApprovalHint(o.ID))
 }
 
 func (a *Asker) isAnnounced(o client.Operation) bool {

@@ -56,7 +56,7 @@ func (a *Asker) FollowAndAsk(ctx context.Context, c *client.Client, ids []string
 // AskAboutBlockers asks the user about each operation. followed are the IDs that the command waits for.
 func (a *Asker) AskAboutBlockers(ctx context.Context, c *client.Client, blockers []client.Operation, followed []string) error {
 	if !a.IsInteractive() || !term.IsTerminal(a.Err) { // nobody would see the question
-		return errors.Join(lists.Map(blockers, func(o client.Operation) error { return newNeedsPersonError(o, followed, "nobody is at a terminal") })...)
+		return errors.Join(lists.Map(blockers, func(o client.Operation) error { return newNeedsPersonError(o, followed, "there is no terminal") })...)
 	}
 	for _, o := range blockers {
 		if AwaitsApproval(o) {
@@ -75,7 +75,7 @@ func (a *Asker) AskAboutBlockers(ctx context.Context, c *client.Client, blockers
 		}
 		if errors.Is(err, ErrUnanswered) {
 			o.Question = "" // it is on the screen
-			return newNeedsPersonError(o, followed, "you gave no answer")
+			return newNeedsPersonError(o, followed, "no answer was entered")
 		}
 		if err != nil {
 			return err
@@ -147,7 +147,7 @@ func listBlockers(ctx context.Context, c *client.Client, ids []string) (blockers
 // newNeedsPersonError says what o waits for, and how to give it that.
 func newNeedsPersonError(o client.Operation, followed []string, why string) error {
 	e := &NeedsInputError{
-		Text: fmt.Sprintf("%s %s has a question, and %s\n%s", o.Kind, o.Subject(), why, term.WrapText(o.Question, term.MaxTextWidth)),
+		Text: fmt.Sprintf("%s %s needs input, but %s\n%s", o.Kind, o.Subject(), why, term.WrapText(o.Question, term.MaxTextWidth)),
 		Hint: "talos-manager operation approve " + o.ID + " --answer …",
 	}
 	if o.State != client.Asking {
@@ -155,7 +155,7 @@ func newNeedsPersonError(o client.Operation, followed []string, why string) erro
 		e.Hint = "talos-manager rollout resume " + o.ID
 	}
 	if AwaitsApproval(o) {
-		e.Text = fmt.Sprintf("%s %s waits for a second person\n%s", o.Kind, o.Subject(), term.WrapText(o.Question, term.MaxTextWidth))
+		e.Text = fmt.Sprintf("%s %s is awaiting approval\n%s", o.Kind, o.Subject(), term.WrapText(o.Question, term.MaxTextWidth))
 		e.Hint = ApprovalHint(o.ID)
 	}
 	e.Hint += "\nthen follow it: " + FollowCommand(followed)
@@ -165,7 +165,7 @@ func newNeedsPersonError(o client.Operation, followed []string, why string) erro
 var (
 	// ErrUnanswered means that the user left a question open.
 	ErrUnanswered       = errors.New("no answer")
-	errSettledElsewhere = errors.New("somebody else has settled it")
+	errSettledElsewhere = errors.New("someone else has already answered")
 )
 
 // AskAtTerminal asks until the manager accepts the answer, and returns what the user typed. It returns ErrUnanswered if the user

@@ -33,19 +33,19 @@ func hasNumber(q client.Question, d client.AskedDisk) bool { return IsDiskChoice
 func describeQuestion(o client.Operation) (text, prompt string) {
 	q, server := *o.Asked, o.Subject()
 	if o.State != client.Asking {
-		text = fmt.Sprintf("%s %s waits for %s.", o.Kind, server, o.WaitingFor)
-		return term.WrapText(text+" To continue it, type "+answerResume+". Enter leaves it paused.", term.MaxTextWidth), "Answer: "
+		text = fmt.Sprintf("%s %s is waiting for %s.", o.Kind, server, o.WaitingFor)
+		return term.WrapText(text+" To continue, type "+answerResume+". Press Enter to leave it paused.", term.MaxTextWidth), "Answer: "
 	}
 	if len(q.Disks) == 0 {
-		return term.WrapText(server+" asks: "+o.Question, term.MaxTextWidth), "Answer: "
+		return term.WrapText(server+" needs input: "+o.Question, term.MaxTextWidth), "Answer: "
 	}
 
-	title, help, prompt := q.Title+":", "To agree, type "+strings.Join(q.Answers, " ")+". Enter stops.", "Serial number: "
+	title, help, prompt := q.Title+":", "To confirm, type "+strings.Join(q.Answers, " ")+". Press Enter to exit.", "Serial number: "
 	switch {
 	case IsDiskChoice(q):
-		title, help, prompt = "Which disk of "+server+" gets Talos?", describeDiskAnswers(q), "Disk of "+server+": "
+		title, help, prompt = "Select the install disk for "+server+":", describeDiskAnswers(q), "Disk for "+server+": "
 	case q.Shared != "":
-		help, prompt = "No data is deleted. To agree for all servers, type "+q.Shared+". Enter stops.", "Answer: "
+		help, prompt = "No data is deleted. To confirm for all servers, type "+q.Shared+". Press Enter to exit.", "Answer: "
 	}
 	return term.WrapText(title, term.MaxTextWidth) + "\n" + formatAskedDisks(q) + term.WrapText(help, term.MaxTextWidth), prompt
 }
@@ -56,12 +56,12 @@ func describeDiskAnswers(q client.Question) string {
 		help = append(help, "Choose a blank disk by its number in the list.")
 	}
 	if slices.ContainsFunc(q.Disks, func(d client.AskedDisk) bool { return d.Lost }) {
-		help = append(help, "To delete a disk's data and use it, type its serial number.")
+		help = append(help, "To erase a disk and use it, type its serial number.")
 	}
 	if q.Shared == "" {
-		return strings.Join(append(help, "Enter stops."), " ")
+		return strings.Join(append(help, "Press Enter to exit."), " ")
 	}
-	return strings.Join(append(help, "Enter takes the smallest blank one; the answer "+q.Shared+" does so on all servers."), " ")
+	return strings.Join(append(help, "Press Enter for the smallest blank disk, or type "+q.Shared+" to use it on all servers."), " ")
 }
 
 func formatAskedDisks(q client.Question) string {
@@ -75,7 +75,7 @@ func formatAskedDisks(q client.Question) string {
 		contents := strings.Join(d.Becomes, "; ")
 		switch {
 		case d.Lost:
-			contents = "ALL OF THIS IS LOST: " + contents
+			contents = "WILL BE ERASED: " + contents
 		case contents == "":
 			contents = "blank"
 		}

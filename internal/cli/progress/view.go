@@ -16,6 +16,7 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 )
 
 // Operation is an operation to follow, starting after the log line AfterSeq.
@@ -152,7 +153,7 @@ const questionPrefix = "asking: "
 func (v *View) printStep(at time.Time, id, subject, step string) {
 	if step != "" && step != v.shownStep[id] {
 		v.shownStep[id] = step
-		v.printLine(at, subject, "— "+step)
+		v.printLine(at, subject, "— "+verb.StepTitle(step))
 	}
 }
 
@@ -171,7 +172,7 @@ func (o *OutageTracker) Observe(id string, e client.Event) string {
 	before := len(*o)
 	if e.Lost == nil {
 		if delete(*o, id); before > 0 && len(*o) == 0 {
-			return "connected to the manager again; nothing was missed"
+			return "reconnected to the manager; nothing was missed"
 		}
 		return ""
 	}
@@ -181,7 +182,7 @@ func (o *OutageTracker) Observe(id string, e client.Event) string {
 	if (*o)[id] = true; before > 0 {
 		return ""
 	}
-	return "connection to the manager lost, trying again; the work continues: " + e.Lost.Error()
+	return "connection to the manager lost, reconnecting; the work continues: " + e.Lost.Error()
 }
 
 // LevelPrefix returns "LEVEL: ", or "" for info.
@@ -259,7 +260,7 @@ func (v *View) redrawStatus() {
 		v.clearStatus()
 		return
 	}
-	text := []rune(term.StripControlChars(fmt.Sprintf("%d of %d under way: %s", len(parts), len(v.order), strings.Join(parts, " · "))))
+	text := []rune(term.StripControlChars(fmt.Sprintf("%d of %d in progress: %s", len(parts), len(v.order), strings.Join(parts, " · "))))
 	if maxWidth := v.columns() - 1; len(text) > maxWidth {
 		text = append(text[:maxWidth-1], '…')
 	}
@@ -273,15 +274,15 @@ func (v *View) redrawStatus() {
 func describeActivity(o client.Operation) string {
 	switch {
 	case o.State == client.Asking:
-		return "asks a question"
+		return "needs input"
 	case FormatPercent(o) != "" && o.WaitingFor != "" && !o.Final(): // WaitingFor then has the speed and the remaining time
-		return FormatPercent(o) + ", waits for " + o.WaitingFor
+		return FormatPercent(o) + ", waiting for " + o.WaitingFor
 	case FormatPercent(o) != "" && !o.Final():
-		return o.Step + " " + FormatPercent(o)
+		return verb.StepTitle(o.Step) + " " + FormatPercent(o)
 	case o.WaitingFor != "" && (o.State == client.Waiting || o.State == client.Running):
-		return "waits for " + o.WaitingFor
+		return "waiting for " + o.WaitingFor
 	case o.Step != "":
-		return o.Step
+		return verb.StepTitle(o.Step)
 	}
 	return o.State
 }

@@ -133,7 +133,7 @@ func printJSONPath(w io.Writer, template string, v any) error {
 func ParseJSONPath(template string) (*jsonpath.JSONPath, error) {
 	path := jsonpath.New("output").AllowMissingKeys(true)
 	if err := path.Parse(template); err != nil {
-		return nil, &UsageError{Text: "--output jsonpath: " + err.Error(), Hint: "write it as for kubectl: -o jsonpath='{.items[*].name}'"}
+		return nil, &UsageError{Text: "--output jsonpath: " + err.Error(), Hint: "use kubectl syntax: -o jsonpath='{.items[*].name}'"}
 	}
 	return path, nil
 }

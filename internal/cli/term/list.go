@@ -68,15 +68,17 @@ func (t *Table) rowNames() (names []string) {
 }
 
 func selectColumns(rows [][]string, columns []string) ([][]string, error) {
-	keys := lists.Map(rows[0], columnKey)
+	titles := slices.Concat(rows[0], displayHeader(rows[0])) // both forms are keys
+	keys, count := lists.Map(titles, columnKey), len(rows[0])
 	selected := make([][]string, len(rows))
 	for _, column := range columns {
 		i := slices.Index(keys, columnKey(column))
 		if i < 0 {
-			return nil, &UsageError{Text: fmt.Sprintf("--output: there is no column %q", column), Hint: "choose from " + strings.Join(keys, ", ")}
+			return nil, &UsageError{Text: fmt.Sprintf("--output: unknown column %q", column), Hint: "choose from " + strings.Join(keys[count:], ", ")}
 		}
-		for n, row := range rows {
-			selected[n] = append(selected[n], row[i])
+		selected[0] = append(selected[0], titles[i])
+		for n := 1; n < len(rows); n++ {
+			selected[n] = append(selected[n], rows[n][i%count])
 		}
 	}
 	return selected, nil
@@ -85,5 +87,5 @@ func selectColumns(rows [][]string, columns []string) ([][]string, error) {
 // columnKey returns the word for a column in -o columns. For "LAST EVENT" it is last_event, and for "TIME (UTC)" it is time.
 func columnKey(title string) string {
 	title, _, _ = strings.Cut(title, " (")
-	return strings.NewReplacer(" ", "_", "-", "_").Replace(strings.ToLower(strings.TrimSpace(title)))
+	return strings.NewReplacer(" ", "_", "-", "_", "/", "_").Replace(strings.ToLower(strings.TrimSpace(title)))
 }

@@ -160,7 +160,7 @@ func (tm *Terminal) ConfirmLoss(ctx context.Context, confirmed bool, loss string
 	case confirmed:
 		return nil
 	case !tm.IsInteractive():
-		return fleet.Errorf(fleet.Refused, "%s will be lost, and nobody is at a terminal to confirm it", loss).WithHint("add --yes if you want that")
+		return fleet.Errorf(fleet.Refused, "%s will be lost: confirmation required, but there is no terminal", loss).WithHint("add --yes to confirm")
 	}
 	typed, err := tm.Prompt(ctx, loss+" will be lost.\nType its name to continue: ")
 	if err != nil {
@@ -172,7 +172,7 @@ func (tm *Terminal) ConfirmLoss(ctx context.Context, confirmed bool, loss string
 // ConfirmLossIfInteractive only prints a note without a terminal. It is for commands that scripts have always run unprompted.
 func (tm *Terminal) ConfirmLossIfInteractive(ctx context.Context, confirmed bool, loss, name string) error {
 	if !confirmed && !tm.IsInteractive() {
-		tm.Notef("note: %s will be lost; --yes says that you know it", loss)
+		tm.Notef("note: %s will be lost; pass --yes to acknowledge this", loss)
 		return nil
 	}
 	return tm.ConfirmLoss(ctx, confirmed, loss, func(typed string) error { return CheckTypedName(typed, name) })

@@ -23,5 +23,5 @@ func DescribeReplaced(orders []client.Order) string {
 		return ""
 	}
 	names := lists.Map(orders, func(o client.Order) string { return fmt.Sprintf("%s (%s in %s)", o.Name, o.Type, o.Location) })
-	return "This drops " + fleet.FormatCount(len(orders), "unfilled order") + ": " + SummarizeNames(names) + "."
+	return "This cancels " + fleet.FormatCount(len(orders), "unfilled order") + ": " + SummarizeNames(names) + "."
 }

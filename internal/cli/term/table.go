@@ -14,6 +14,8 @@ type Table struct {
 	Wide   bool           // extra columns are wanted
 	names  map[int]string // for -o name, by row
 	header []string       // waits for the next row
+
+	isForScripts bool // titles and values keep their released form
 }
 
 // NewTable returns a table that fits the width of w. The caller must flush it.
@@ -27,6 +29,9 @@ func (t *Table) Row(cells ...string) {
 	if header := t.header; header != nil {
 		t.header = nil
 		t.Row(header...)
+	}
+	if len(t.rows) == 0 && !t.isForScripts {
+		cells = displayHeader(cells)
 	}
 	for i, c := range cells {
 		if c == "" {

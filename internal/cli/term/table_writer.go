@@ -76,7 +76,7 @@ func AlignRows(rows [][]string, width int) (texts []string) {
 // droppableColumns are dropped in this order when a table is too wide. wrappableColumns are wrapped if they come last.
 var (
 	droppableColumns = []string{"ACCOUNT", "POWER", "BY", "BOOTSTRAPPED", "ATTEMPTS", "GROUP", "PRODUCT", "LOCATION", "MAC", "SERVER", "STEP", "AGE", "KUBELET", "KUBERNETES", "ADDRESS", "CLUSTER"}
-	wrappableColumns = []string{"NOW", "DETAIL", "ERROR", "PROBLEM", "TEXT", "WAITS FOR", "WHY", "RIGHTS", "WHAT IT IS FOR", "OPEN TO", "FROM -> TO"}
+	wrappableColumns = []string{"ACTIVITY", "DETAIL", "ERROR", "PROBLEM", "TEXT", "WAITS FOR", "REASON", "ROLES", "DESCRIPTION", "OPEN TO", "FROM -> TO"}
 )
 
 const (

@@ -42,6 +42,7 @@ func (tm *Terminal) Print(v any, render func(t *Table)) error {
 func (tm *Terminal) ResultTable(now time.Time) *Table {
 	t := NewTable(tm.Out)
 	t.Width, t.Now, t.Wide = tm.TableWidth(), now, tm.Format.Wide
+	t.isForScripts = tm.Format.OnlyNames || len(tm.Format.Columns) > 0
 	return t
 }
 

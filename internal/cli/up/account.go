@@ -66,10 +66,10 @@ func (u *upRun) findGivenAccount(ctx context.Context) error {
 
 	if len(found.Items) == 0 {
 		names := lists.Map(accounts.Items, func(a client.Account) string { return a.Name })
-		return fleet.Errorf(fleet.Conflict, "no account of the manager has the given credentials; it has %s", term.SummarizeNames(names)).
-			WithHint("leave them out, to use these accounts.\n" +
+		return fleet.Errorf(fleet.Conflict, "these credentials match none of the manager's accounts: %s", term.SummarizeNames(names)).
+			WithHint("omit the credentials to use these accounts.\n" +
 				"If they are for another project: talos-manager account add --name NAME\n" +
-				"If they replace those of an account: talos-manager account rotate ACCOUNT")
+				"If they replace an account's credentials: talos-manager account rotate ACCOUNT")
 	}
 	u.account = found.Items[0]
 	return nil
@@ -113,11 +113,11 @@ func (u *upRun) askForAccount(ctx context.Context) (n client.NewAccount, err err
 	n = u.givenAccount()
 	switch {
 	case n.Token != "" && !u.flags.TokenStdin:
-		u.Notef("The token of the Cloud project comes from %s.", cmp.Or(nameIfSet("HCLOUD_TOKEN"), "HETZNER_CLOUD_API_TOKEN"))
+		u.Notef("Using the Cloud project token from %s.", cmp.Or(nameIfSet("HCLOUD_TOKEN"), "HETZNER_CLOUD_API_TOKEN"))
 	case n.Password != "" && !u.flags.PasswordStdin:
-		u.Notef("The Robot password comes from HETZNER_WEBSERVICE_PASSWORD.")
+		u.Notef("Using the Robot password from HETZNER_WEBSERVICE_PASSWORD.")
 	case n.Provider == "":
-		u.Notef("Create a token in your Cloud project: Security, API tokens, Read & Write.\nFor dedicated servers, press Enter instead.")
+		u.Notef("Create a token in your Cloud project: Security, API tokens, Read & Write.\nFor dedicated (bare metal) servers, press Enter instead.")
 		n = client.NewAccount{Name: "cloud", Provider: client.HetznerCloud}
 		if n.Token, err = u.PromptOptionalSecret(ctx, "API token (not shown): "); err != nil {
 			return n, err

@@ -65,7 +65,7 @@ func (u *upRun) assign(ctx context.Context, w upWork) error {
 		}
 	}
 	if len(notes) > 1 {
-		notes[0] += ". The same goes for " + fleet.FormatCount(len(notes)-1, "more server")
+		notes[0] += ". The same applies to " + fleet.FormatCount(len(notes)-1, "more server")
 	}
 	if len(notes) > 0 {
 		u.NoteWrapped("note: " + notes[0])

@@ -53,12 +53,12 @@ func (u *upRun) askForMissingCloudFlags(ctx context.Context, size int) error {
 	}
 
 	if size == 0 {
-		u.Notef("\nTwo servers are a control plane and a worker. With more, three are control\nplanes, and one of them may fail: take at least four then.")
+		u.Notef("\nTwo servers give you a control plane and a worker. Larger clusters get three\ncontrol planes and tolerate losing one: choose at least four to have a worker.")
 	}
 	proposal := strconv.Itoa(max(2, size+1))
 	_, err := u.askWithDefault(ctx, "Number of servers in cluster "+u.cluster.Name, proposal, func(answer string) error {
 		if f.Count, _ = strconv.Atoi(answer); f.Count <= size {
-			return fmt.Errorf("answer with a number from %d on, or stop with Ctrl-C", size+1)
+			return fmt.Errorf("enter a number of at least %d, or press Ctrl-C to exit", size+1)
 		}
 		return nil
 	})
@@ -92,20 +92,20 @@ func (u *upRun) askForType(ctx context.Context, catalog client.Catalog) (err err
 		return nil
 	}
 	if len(f.Locations) == 0 {
-		return fleet.Errorf(fleet.NotFound, "account %s can order no server", catalog.Account)
+		return fleet.Errorf(fleet.NotFound, "no server types are available to account %s", catalog.Account)
 	}
 	types := typesSoldIn(catalog, f.Locations[0])
 	if len(types) == 0 {
-		return fleet.Errorf(fleet.Invalid, "no server type is sold in %q", f.Locations[0]).WithHint("leave out --location, to choose from a list")
+		return fleet.Errorf(fleet.Invalid, "no server types are available in %q", f.Locations[0]).WithHint("omit --location to choose from a list")
 	}
 
-	u.Notef("\nServer types in %s, at today's prices:", f.Locations[0])
+	u.Notef("\nServer types in %s, at current prices:", f.Locations[0])
 	t := term.NewTable(u.Err)
-	t.Row("  TYPE", "CPU", "MEMORY", "DISK", "NET A MONTH")
+	t.Row("  TYPE", "CPU", "MEMORY", "DISK", "NET/MONTH")
 	for _, s := range types {
 		price := s.Offers[0].Monthly.Net + " " + s.Offers[0].Monthly.Currency
 		if s.Offers[0].SoldOut {
-			price += " (Hetzner says: sold out)"
+			price += " (reported as sold out)"
 		}
 		cpu := fmt.Sprintf("%d %s", s.Cores, s.Architecture)
 		if s.Dedicated {

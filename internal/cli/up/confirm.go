@@ -12,6 +12,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 )
 
 // confirm shows what will happen, and asks once.
@@ -22,7 +23,7 @@ func (u *upRun) confirm(ctx context.Context, w upWork) error {
 		return err
 	}
 	if note != "" && u.local != nil { // a server waits in maintenance mode until it gets its config
-		note += " Keep this computer awake until the servers have joined."
+		note += " Keep this machine awake until the servers have joined."
 	}
 	u.Notef("\n%s\n", term.StripControlChars(u.describeWork(w, note)))
 
@@ -35,7 +36,7 @@ func (u *upRun) confirm(ctx context.Context, w upWork) error {
 	case !u.IsInteractive():
 		return missingConfirmation(ordered > 0)
 	case ordered > 0:
-		return u.ConfirmYes(ctx, fmt.Sprintf("Create %s for %s a month?", fleet.FormatCount(ordered, "server"), sum))
+		return u.ConfirmYes(ctx, fmt.Sprintf("Create %s for %s per month?", fleet.FormatCount(ordered, "server"), sum))
 	}
 	return u.ConfirmYes(ctx, "Install Talos on "+fleet.FormatCount(len(servers)+len(w.toRetry()), "server")+"?")
 }
@@ -72,15 +73,17 @@ func (u *upRun) describeWork(w upWork, deliveryNote string) string {
 	list("control planes", append(namesOf(w.withRole(client.ControlPlane, w.toInstall())), w.quotedNames(client.ControlPlane)...))
 	list("workers", append(namesOf(w.withRole(client.Worker, w.toInstall())), w.quotedNames(client.Worker)...))
 	if len(w.quote.Servers) > 0 {
-		list("new servers", append(describeQuote(w.quote), "paid by account "+w.quote.Account))
+		list("new servers", append(describeQuote(w.quote), "billed to account "+w.quote.Account))
 	}
 	if u.cluster.ID == "" && u.flags.Firewall {
-		list("firewall", []string{"on: only the Kubernetes API and what the manager and the nodes need are open. For none, add --firewall=false"})
+		list("firewall", []string{"enabled: allows only the Kubernetes API and required manager and node traffic. To disable it, add --firewall=false"})
 	}
-	list("try again", lists.Map(w.stopped, func(o client.Operation) string { return fmt.Sprintf("%s (%s at %q)", o.Subject(), o.State, o.Step) }))
+	list("retry", lists.Map(w.stopped, func(o client.Operation) string {
+		return fmt.Sprintf("%s (%s at %q)", o.Subject(), o.State, verb.StepTitle(o.Step))
+	}))
 
 	for _, o := range w.toRetry() {
-		list("try again", []string{describeStoppedOrder(o)})
+		list("retry", []string{describeStoppedOrder(o)})
 	}
 
 	paragraphs := slices.Concat([]string{term.DescribeReplaced(w.replaced), describeCost(w), w.quote.Limits, u.describeRestarts(w), deliveryNote}, w.quote.Notes)
@@ -91,7 +94,7 @@ func (u *upRun) describeWork(w upWork, deliveryNote string) string {
 		paragraphs = append(paragraphs, warning)
 	}
 	if w.countRole(client.ControlPlane) == 2 {
-		paragraphs = append(paragraphs, "Warning: with two control planes, the cluster stops if either is lost. Take one or three.")
+		paragraphs = append(paragraphs, "Warning: with two control planes, losing either one stops the cluster. Use one or three.")
 	}
 	if w.countRole(client.Worker) == 0 {
 		paragraphs = append(paragraphs, "Warning: the cluster has no worker, and by default control planes do not run your pods. "+
@@ -121,7 +124,7 @@ func describeCost(w upWork) string {
 	if servers == 0 {
 		return ""
 	}
-	return "This adds " + sum.String() + " a month, at today's prices and with IPv4 addresses. Hetzner bills a server until you destroy it."
+	return "This adds " + sum.String() + " per month at current prices, including IPv4 addresses. Hetzner bills a server until you destroy it."
 }
 
 // describeRestarts returns what happens to the servers that exist, or "" if the run touches none.
@@ -132,9 +135,9 @@ func (u *upRun) describeRestarts(w upWork) string {
 	}
 	subject := "These servers"
 	if len(w.quote.Servers)+len(w.toRetry()) > 0 {
-		subject = "The servers that you have (" + term.SummarizeNames(names) + ")"
+		subject = "Your existing servers (" + term.SummarizeNames(names) + ")"
 	}
-	return subject + " restart, and whatever runs on them stops. Talos replaces the system on one disk of each. " + u.describeDiskPolicy(w)
+	return subject + " will restart, which stops everything running on them. Talos overwrites one disk on each. " + u.describeDiskPolicy(w)
 }
 
 // describeDiskPolicy names the most permissive policy that may apply.
@@ -148,11 +151,11 @@ func (u *upRun) describeDiskPolicy(w upWork) string {
 	}
 	switch {
 	case slices.Contains(policies, client.WipeAll):
-		return "The disk policy wipe-all deletes data there without a question."
+		return "The disk policy wipe-all erases that disk without confirmation."
 	case slices.Contains(policies, client.WipeOurs):
-		return "The disk policy wipe-ours deletes an earlier Talos of this manager without a question; other data needs the disk's serial number."
+		return "The disk policy wipe-ours erases this manager's earlier Talos installs without confirmation; other data requires the disk's serial number."
 	case len(w.stopped) > 0:
-		return "An install that is tried again keeps the disk policy and the answers that it had."
+		return "A retried install keeps its disk policy and earlier answers."
 	}
-	return "If that disk has data, it is deleted only after you give its serial number."
+	return "If that disk contains data, it is erased only after you enter its serial number."
 }

@@ -77,8 +77,8 @@ func (d *downRun) connectToExisting(ctx context.Context, name string) error {
 		return err
 	}
 	if local != nil && local.contextName == "" && local.isEmpty() {
-		return fleet.Errorf(fleet.NotFound, "no cluster %q: this computer has no manager", name).
-			WithHint("name its manager with --url or --context")
+		return fleet.Errorf(fleet.NotFound, "no cluster %q: there is no local manager", name).
+			WithHint("specify its manager with --url or --context")
 	}
 	unlock, err := d.lock(ctx)
 	if err != nil {

@@ -78,7 +78,7 @@ func (u *upRun) lastJoinTime(ctx context.Context) (time.Time, error) {
 	return slices.MaxFunc(times, time.Time.Compare), err
 }
 
-func (u *upRun) continueHint() string { return "to continue here: " + u.CommandLineWith() }
+func (u *upRun) continueHint() string { return "to resume: " + u.CommandLineWith() }
 
 // followInstalls shows the progress and interrupts it for questions. A failed install ends it only if the others depend on it.
 func (u *upRun) followInstalls(ctx context.Context, installs []progress.Operation) error {
@@ -178,7 +178,7 @@ func (u *upRun) joinFailures(ctx context.Context, installs []progress.Operation)
 		}
 	}
 	if last != nil {
-		last.Hint = strings.TrimSpace(last.Hint + "\nTo try again and finish the cluster: " + u.CommandLineWith())
+		last.Hint = strings.TrimSpace(last.Hint + "\nTo retry and finish the cluster: " + u.CommandLineWith())
 	}
 	return errors.Join(failures...)
 }

@@ -26,11 +26,11 @@ func (u *upRun) listFreeServers(ctx context.Context) ([]client.Server, error) {
 	}
 
 	if names := namesOf(filterServers(l.Items, u.isForeignNode)); len(names) > 0 {
-		u.NoteWrapped("Left out, because they are nodes of another Talos cluster: " + term.SummarizeNames(names) + "; " + freeNodeHint("NAME"))
+		u.NoteWrapped("Skipped, because they are nodes of another Talos cluster: " + term.SummarizeNames(names) + "; " + freeNodeHint("NAME"))
 	}
 	free := filterServers(l.Items, func(s client.Server) bool { return u.checkFree(s) == nil })
 	if silent := filterServers(free, u.isSilent); len(silent) > 0 {
-		u.NoteWrapped(describeSilent(silent) + ` Patterns and "all" leave such servers out; name one to take it.`)
+		u.NoteWrapped(describeSilent(silent) + ` Patterns and "all" skip these servers; to use one, specify its name.`)
 	}
 	return free, nil
 }
@@ -67,11 +67,11 @@ func (u *upRun) isForeignNode(s client.Server) bool {
 func (u *upRun) isSilent(s client.Server) bool { return u.foreignNodes[s.ID].Silent }
 
 func describeSilent(servers []client.Server) string {
-	return "No answer on port 50000 from " + term.SummarizeNames(namesOf(servers)) + ": switched off, or a firewall may hide a running Talos node."
+	return "No response on port 50000 from " + term.SummarizeNames(namesOf(servers)) + ": powered off, or a firewall may hide a running Talos node."
 }
 
 func freeNodeHint(server string) string {
-	return "if nobody needs a node, stop it first: talos-manager server rescue " + server + " --wait"
+	return "if a node is no longer needed, stop it first: talos-manager server rescue " + server + " --wait"
 }
 
 // checkFree returns why up must not add a server to a cluster.
@@ -81,11 +81,11 @@ func (u *upRun) checkFree(s client.Server) error {
 	case s.Assignment != nil:
 		reason = "it belongs to cluster " + term.RefName(&s.Assignment.Cluster)
 	case u.account.ID != "" && s.Account.ID != u.account.ID:
-		reason, hint = "the given credentials are for account "+u.account.Name+", and it is in account "+s.Account.Name, "leave the credentials out, to use all accounts"
+		reason, hint = "the credentials are for account "+u.account.Name+", but the server is in account "+s.Account.Name, "omit the credentials to use all accounts"
 	case s.Operation != nil:
 		reason = "it is busy with " + s.Operation.Kind
 	case !s.MissingSince.IsZero():
-		reason = "its account does not list it any more"
+		reason = "its account no longer lists it"
 	case s.Address() == "":
 		reason = "it has no public address"
 	case u.isForeignNode(s):
@@ -95,5 +95,5 @@ func (u *upRun) checkFree(s client.Server) error {
 	default:
 		return nil
 	}
-	return fleet.Errorf(fleet.Refused, "server %s is not free: %s", s.Name, reason).WithHint("%s", hint)
+	return fleet.Errorf(fleet.Refused, "server %s is not available: %s", s.Name, reason).WithHint("%s", hint)
 }

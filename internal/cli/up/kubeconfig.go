@@ -35,8 +35,8 @@ func (u *upRun) ensureKubeconfig(ctx context.Context) (kubectl string, err error
 	files := append([]string{file}, filepath.SplitList(os.Getenv("KUBECONFIG"))...)
 	existing, err := (&clientcmd.ClientConfigLoadingRules{Precedence: files}).Load()
 	if err != nil {
-		return "", fleet.Errorf(fleet.Invalid, "cluster %s runs, but its kubeconfig is not saved: %w", u.cluster.Name, err).
-			WithHint("repair that file, or set KUBECONFIG to another one; then run this again")
+		return "", fleet.Errorf(fleet.Invalid, "cluster %s is running, but its kubeconfig was not saved: %w", u.cluster.Name, err).
+			WithHint("fix that file, or set KUBECONFIG to another one; then run this again")
 	}
 
 	switch name := findWorkingContext(existing, u.cluster.Endpoint); name {

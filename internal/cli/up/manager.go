@@ -85,8 +85,8 @@ func (u *upRun) connect(ctx context.Context) (err error) {
 	}
 	if m.isEmpty() {
 		if m.contextName != "" { // a new manager would take the nodes of the old one for free servers
-			return fleet.Errorf(fleet.NotFound, "the data of the manager of context %s is not in %s any more", m.contextName, m.DataDir).
-				WithHint("put it back there. To begin with an empty manager: talos-manager context remove %s", m.contextName)
+			return fleet.Errorf(fleet.NotFound, "the manager data for context %s is no longer in %s", m.contextName, m.DataDir).
+				WithHint("restore it there. To start with an empty manager: talos-manager context remove %s", m.contextName)
 		}
 		if err := u.checkAnswersForNewManager(); err != nil {
 			return err
@@ -158,14 +158,14 @@ func (m *localManager) saveContext(ctx context.Context) error {
 }
 
 func (u *upRun) printLocalManager(r app.Running) {
-	u.Notef("A manager runs in the background now, for this computer only.")
-	u.Notef("  web page  %s, as admin", r.URL)
+	u.Notef("Started a manager in the background, reachable only from this machine.")
+	u.Notef("  console   %s, as admin", r.URL)
 	if _, err := os.Stat(u.local.passwordFile()); err == nil {
 		u.Notef("  password  %s", u.local.passwordFile())
 	}
 	u.Notef("  data      %s", u.local.DataDir)
 	u.Notef("  stop it   kill %d", r.PID)
-	u.Notef("After a restart of this computer, start it again: talos-manager up\n")
+	u.Notef("After a reboot of this machine, start it again: talos-manager up\n")
 }
 
 // AddStoppedManagerHint names up if the manager that does not answer is a local one that has stopped.
@@ -175,7 +175,7 @@ func (env Env) AddStoppedManagerHint(err error) error {
 		return err
 	}
 	if m, _ := env.findLocalManager(); m != nil { // without a context, the general hint stays
-		e.Hint = "it runs on this computer; start it again: talos-manager up"
+		e.Hint = "this is a local manager; start it again: talos-manager up"
 		if env.ContextName != "" || env.URL != "" {
 			e.Hint += " --context " + m.contextName
 		}

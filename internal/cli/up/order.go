@@ -64,8 +64,8 @@ func (u *upRun) checkCloudFlags() error {
 		return nil
 	case u.flags.namesServers():
 		return &term.UsageError{
-			Text: "up: one run takes either servers that exist, or new ones",
-			Hint: "run it with --servers first, and then with --type, --location and --count; or the other way round",
+			Text: "up: existing and new servers cannot be combined in one run",
+			Hint: "run it once with --servers, and once with --type, --location and --count, in either order",
 		}
 	case u.mayAskForOrders():
 		return nil
@@ -81,7 +81,7 @@ func (u *upRun) checkCloudFlags() error {
 		return nil
 	}
 	slices.Sort(missing)
-	return &term.UsageError{Text: "up: new servers also need " + strings.Join(missing, ", "), Hint: "as in: --type cpx32 --location fsn1 --count 5"}
+	return &term.UsageError{Text: "up: new servers also need " + strings.Join(missing, ", "), Hint: "for example: --type cpx32 --location fsn1 --count 5"}
 }
 
 // mayAskForOrders is false with --yes, which must never agree to a sum that follows from questions.
@@ -173,7 +173,7 @@ func (u *upRun) quoteMissingServers(ctx context.Context, w *upWork) (err error) 
 	u.noteIgnoredFlags(*w)
 	if f.Count > 0 && f.Count <= w.size() {
 		if f.Count < w.size() {
-			u.NoteWrapped(fmt.Sprintf("note: cluster %s has %d servers, more than --count. up removes none: server destroy does.", u.cluster.Name, w.size()))
+			u.NoteWrapped(fmt.Sprintf("note: cluster %s has %d servers, more than --count. up never removes servers: use server destroy.", u.cluster.Name, w.size()))
 		}
 		return nil
 	}
@@ -209,8 +209,8 @@ func (u *upRun) dropUnwantedRetry(w *upWork) error {
 		return nil
 	}
 	o := missing[0]
-	text := fmt.Sprintf("--yes alone orders no server, and cluster %s lacks %s", u.cluster.Name, describeStoppedOrder(o))
-	hint := fmt.Sprintf("to try again: talos-manager up %s --type %s --location %s --count %d", u.cluster.Name, o.Type, o.Location, w.size())
+	text := fmt.Sprintf("--yes alone does not order servers, and cluster %s is missing %s", u.cluster.Name, describeStoppedOrder(o))
+	hint := fmt.Sprintf("to retry: talos-manager up %s --type %s --location %s --count %d", u.cluster.Name, o.Type, o.Location, w.size())
 	if u.cluster.BootstrappedAt.IsZero() {
 		return fleet.Errorf(fleet.Refused, "up: %s", text).WithHint("%s\n%s", hint, dropOrderHint(o))
 	}
@@ -230,7 +230,7 @@ func (u *upRun) findOrderFailure(ctx context.Context, op client.Operation) error
 
 	e, failed := errors.AsType[*client.Error](op.Err())
 	if !failed {
-		e = &client.Error{Kind: client.OperationFailed, Message: "cluster " + u.cluster.Name + " lacks servers"}
+		e = &client.Error{Kind: client.OperationFailed, Message: "cluster " + u.cluster.Name + " is missing servers"}
 		if len(left) > 0 {
 			e.Message += ": " + term.SummarizeNames(lists.Map(left, describeStoppedOrder))
 		}
@@ -239,7 +239,7 @@ func (u *upRun) findOrderFailure(ctx context.Context, op client.Operation) error
 		e.Hint, u.hasUnfilledOrders = u.describeChoices(w, left[i]), true
 		return e
 	}
-	e.Hint = "servers that exist cost money meanwhile."
+	e.Hint = "existing servers are billed in the meantime."
 	if slices.ContainsFunc(left, func(o client.Order) bool { return !o.RetryAt.IsZero() }) {
 		e.Hint += " The manager checks again later."
 	}
@@ -258,7 +258,7 @@ func describeStoppedOrder(o client.Order) string {
 }
 
 func dropOrderHint(o client.Order) string {
-	return "To go on without it: talos-manager order cancel " + o.Name
+	return "To continue without it: talos-manager order cancel " + o.Name
 }
 
 // addedCost returns what the yes to this run adds to the bill of a month, and for how many servers.
@@ -309,7 +309,7 @@ func (u *upRun) startOrders(ctx context.Context, w upWork) (op client.Operation,
 	ordered, err := u.client.CreateServers(ctx, w.request)
 	if err != nil {
 		if !clierr.HasKind(err, client.Refused) && !clierr.HasKind(err, client.Forbidden) && !clierr.HasKind(err, client.Invalid) {
-			err = errors.Join(err, fleet.Errorf(fleet.Unavailable, "the servers may be ordered").WithHint("nothing is ordered twice; %s", u.continueHint()))
+			err = errors.Join(err, fleet.Errorf(fleet.Unavailable, "the servers may have been ordered").WithHint("nothing is ordered twice; %s", u.continueHint()))
 		}
 		return op, err
 	}

@@ -86,9 +86,9 @@ func (w *orderWatcher) showOrders(ctx context.Context) {
 func describeOrderProgress(o client.Order) string {
 	switch {
 	case o.Problem != "" && !o.RetryAt.IsZero():
-		return "will be tried again: " + o.Problem
+		return "will be retried: " + o.Problem
 	case o.Problem != "":
-		return "stopped: " + o.Problem
+		return "failed: " + o.Problem
 	case fleet.OrderState(o.State) == fleet.OrderCreated:
 		return "created in " + o.Location
 	}

@@ -39,7 +39,7 @@ func (s installSummary) nextLine(o client.Operation) string {
 		return ""
 	}
 	s[o.ID] = shownProgress{phase: shown.phase, wait: wait, at: until}
-	return "waits for " + wait
+	return "waiting for " + wait
 }
 
 // describeInstallPhase returns "" for steps that only check or choose.

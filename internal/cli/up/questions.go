@@ -31,7 +31,7 @@ func parseInstallAnswers(values []string) (installAnswers, error) {
 		case server != "" && answer != "":
 			a.byServer[server] = append(a.byServer[server], answer)
 		default:
-			return a, &term.UsageError{Text: fmt.Sprintf("--answer: %q names no server", value), Hint: "write --answer SERVER=SERIAL, --answer smallest or --answer hide"}
+			return a, &term.UsageError{Text: fmt.Sprintf("--answer: %q does not specify a server", value), Hint: "use --answer SERVER=SERIAL, --answer smallest or --answer hide"}
 		}
 	}
 	return a, nil
@@ -109,7 +109,7 @@ func (u *upRun) answerQuestions(ctx context.Context, installs []progress.Operati
 }
 
 func unansweredError(server, question, hint string) error {
-	return &progress.NeedsInputError{Text: fmt.Sprintf("the install of %s has a question, and nobody is at a terminal:\n%s", server, question), Hint: hint}
+	return &progress.NeedsInputError{Text: fmt.Sprintf("the install of %s needs input, but there is no terminal:\n%s", server, question), Hint: hint}
 }
 
 // answerHint names the flags that answer a question.
@@ -118,13 +118,13 @@ func answerHint(o client.Operation) string {
 	flags := lists.Map(q.Answers, func(answer string) string { return "--answer " + term.QuoteForShell(o.Server.Arg()+"="+answer) })
 	switch {
 	case q.Shared != "":
-		return "add --answer " + q.Shared + ", which loses nothing"
+		return "add --answer " + q.Shared + ", which loses no data"
 	case len(flags) == 0:
-		return "run this again at a terminal"
+		return "run this again in a terminal"
 	case !progress.IsDiskChoice(*q):
-		return "if you want that, add " + strings.Join(flags, " ")
+		return "to confirm, add " + strings.Join(flags, " ")
 	}
-	return "to choose a disk and delete what is on it, add " + strings.Join(flags, " or ")
+	return "to select and erase a disk, add " + strings.Join(flags, " or ")
 }
 
 // askAndRemember asks at the terminal, and keeps an answer that counts for all servers.
@@ -132,8 +132,8 @@ func (u *upRun) askAndRemember(ctx context.Context, o client.Operation) error {
 	typed, err := u.Asker.AskAtTerminal(ctx, u.client, o)
 	if errors.Is(err, progress.ErrUnanswered) {
 		return &progress.NeedsInputError{
-			Text: fmt.Sprintf("the install of %s waits for an answer, and has deleted nothing", o.Subject()),
-			Hint: fmt.Sprintf("%s. To give up: talos-manager operation cancel %s", u.continueHint(), o.ID),
+			Text: fmt.Sprintf("the install of %s needs input, and has deleted nothing", o.Subject()),
+			Hint: fmt.Sprintf("%s. To cancel: talos-manager operation cancel %s", u.continueHint(), o.ID),
 		}
 	}
 	if typed != "" && typed == o.Asked.Shared {

@@ -45,11 +45,11 @@ var dispensableSettings = []string{
 // ensureRunning returns the manager that runs on dir, and starts one if there is none. It prefers address.
 func (env Env) ensureRunning(ctx context.Context, dir, address string) (r app.Running, started bool, err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, managerStartTimeout,
-		fleet.Errorf(fleet.Unavailable, "no answer after %s", managerStartTimeout).WithHint("read its log; up writes it to %s", filepath.Join(dir, managerLogFile)))
+		fleet.Errorf(fleet.Unavailable, "no response after %s", managerStartTimeout).WithHint("check its log, which up writes to %s", filepath.Join(dir, managerLogFile)))
 	defer cancel()
 
 	found := false
-	err = wait.Until(ctx, "the manager of "+dir, managerPollInterval, func(ctx context.Context) (bool, error) {
+	err = wait.Until(ctx, "the manager in "+dir, managerPollInterval, func(ctx context.Context) (bool, error) {
 		r, found = app.FindRunning(dir)
 		return !found || isServing(ctx, r.URL), nil // a manager that shuts down is still found
 	})
@@ -92,8 +92,8 @@ func checkNoSettingIsLost(dir string) error {
 	if len(lost) == 0 {
 		return nil
 	}
-	return fleet.Errorf(fleet.Refused, "the manager of %s last ran with settings that up would drop: %s", dir, strings.Join(lost, ", ")).
-		WithHint("start it yourself, with these settings, or once without them to drop them: %s",
+	return fleet.Errorf(fleet.Refused, "the manager in %s last ran with settings that up would drop: %s", dir, strings.Join(lost, ", ")).
+		WithHint("start it manually with these settings, or once without them to drop them: %s",
 			fleet.Command("serve", "", "--data-dir", term.QuoteForShell(dir), "--listen", term.QuoteForShell(last["LISTEN"])))
 }
 
@@ -123,7 +123,7 @@ func startManager(ctx context.Context, dir, address string) (r app.Running, err 
 	}
 	log, err := createManagerLog(dir)
 	if err != nil {
-		return r, fleet.Errorf(fleet.Invalid, "start the manager: %w", err).WithHint("make that folder writable, or for a new manager set DATA_DIR to another one")
+		return r, fleet.Errorf(fleet.Invalid, "start the manager: %w", err).WithHint("make that directory writable, or set DATA_DIR to another one for a new manager")
 	}
 	defer log.Close()
 
@@ -143,7 +143,7 @@ func startManager(ctx context.Context, dir, address string) (r app.Running, err 
 		if err = <-ended; cmd.ProcessState.ExitCode() == clierr.ConflictExitCode && awaitOtherManager(ctx, dir) {
 			return false, nil
 		}
-		return false, errors.Join(errors.New("the manager ended"), err)
+		return false, errors.Join(errors.New("the manager exited"), err)
 	})
 	return r, err
 }
@@ -189,7 +189,7 @@ func (env Env) reportFailedStart(dir string, exit *exec.ExitError) error {
 	file := filepath.Join(dir, managerLogFile)
 	text, err := os.ReadFile(file)
 	if err != nil || len(text) == 0 {
-		return fmt.Errorf("the manager of %s did not start: %w", dir, exit)
+		return fmt.Errorf("the manager in %s did not start: %w", dir, exit)
 	}
 
 	lines := strings.Split(strings.TrimSpace(string(text)), "\n")

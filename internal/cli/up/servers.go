@@ -71,7 +71,7 @@ func (u *upRun) takeServersFromFlags(ctx context.Context, c *serverChoice, isNew
 	names, planeNames := slices.Clone(u.flags.Servers), slices.Clone(u.flags.ControlPlanes)
 	if !isNew {
 		if slices.ContainsFunc(slices.Concat(names, planeNames), isPattern) {
-			u.NoteWrapped(`note: patterns and "all" choose servers only for a new cluster. To add servers to ` + u.cluster.Name + ", name them.")
+			u.NoteWrapped(`note: patterns and "all" select servers only for a new cluster. To add servers to ` + u.cluster.Name + ", specify their names.")
 		}
 		names, planeNames = slices.DeleteFunc(names, isPattern), slices.DeleteFunc(planeNames, isPattern)
 	}
@@ -86,7 +86,7 @@ func (u *upRun) takeServersFromFlags(ctx context.Context, c *serverChoice, isNew
 	}
 	for _, s := range planes {
 		if s.Assignment != nil && s.Assignment.Role != client.ControlPlane {
-			return fleet.Errorf(fleet.Conflict, "server %s is a worker of cluster %s already", s.Name, u.cluster.Name).WithHint("take it out of --control-planes")
+			return fleet.Errorf(fleet.Conflict, "server %s is already a worker in cluster %s", s.Name, u.cluster.Name).WithHint("remove it from --control-planes")
 		}
 	}
 
@@ -121,7 +121,7 @@ func (u *upRun) findServers(ctx context.Context, c serverChoice, names []string)
 			free := filterServers(c.free, func(s client.Server) bool { return !u.isSilent(s) || containsServer(c.added, s) })
 			found := matchServers(slices.Concat(c.members, free), name)
 			if len(found) == 0 {
-				return nil, fleet.Errorf(fleet.NotFound, "no free server matches %q", name).WithHint(rentHint)
+				return nil, fleet.Errorf(fleet.NotFound, "no unassigned server matches %q", name).WithHint(rentHint)
 			}
 			servers = appendNew(servers, found...)
 			continue
@@ -168,7 +168,7 @@ func parseSelection(answer string, listed []client.Server) (names []string, err 
 		case firstErr != nil || lastErr != nil || len(listed) == 0:
 			names = append(names, word)
 		case first < 1 || last < first || last > len(listed):
-			return nil, fleet.Errorf(fleet.Invalid, "%s is not in the list, which goes from 1 to %d", word, len(listed))
+			return nil, fleet.Errorf(fleet.Invalid, "%s is not in the list (1 to %d)", word, len(listed))
 		default:
 			names = append(names, serverIDs(listed[first-1:last])...)
 		}
@@ -187,23 +187,23 @@ func namesOf(servers []client.Server) []string {
 func (u *upRun) askForServers(ctx context.Context, c serverChoice) ([]client.Server, error) {
 	c.offersNew = u.offersNewServers(ctx, c)
 	if len(c.free)+len(c.members) == 0 && c.offersNew {
-		u.Notef("\nThere is no free server for cluster %s, so it needs new Cloud servers.", u.cluster.Name)
+		u.Notef("\nNo servers are available for cluster %s, so it needs new Cloud servers.", u.cluster.Name)
 		return nil, errWantsNewServers
 	}
 	if len(c.free)+len(c.members) == 0 {
-		return nil, fleet.Errorf(fleet.NotFound, "there is no free server for cluster %s", u.cluster.Name).WithHint(rentHint)
+		return nil, fleet.Errorf(fleet.NotFound, "no servers are available for cluster %s", u.cluster.Name).WithHint(rentHint)
 	}
 	if len(c.free) == 0 {
 		return nil, nil
 	}
 
-	u.Notef("\nFree servers:")
+	u.Notef("\nUnassigned servers:")
 	t := term.NewTable(u.Err)
 	t.Row("  #", "NAME", "PRODUCT", "LOCATION", "ADDRESS")
 	for i, s := range c.free {
 		address := s.Address()
 		if u.isSilent(s) {
-			address += " (no answer)"
+			address += " (unreachable)"
 		}
 		t.Row(fmt.Sprintf("%3d", i+1), s.Name, s.Product, s.Location, address)
 	}
@@ -213,16 +213,16 @@ func (u *upRun) askForServers(ctx context.Context, c serverChoice) ([]client.Ser
 
 	question := "Servers for cluster " + u.cluster.Name + ": "
 	if len(c.members) > 0 {
-		u.Notef("Cluster %s has %s already.", u.cluster.Name, term.StripControlChars(term.SummarizeNames(namesOf(c.members))))
+		u.Notef("Cluster %s already has %s.", u.cluster.Name, term.StripControlChars(term.SummarizeNames(namesOf(c.members))))
 		question = "More servers [none]: "
 	}
-	u.Notef("Answer with numbers (1,3 or 1-3), names, a pattern (worker-*) or all.")
+	u.Notef("Enter numbers (1,3 or 1-3), names, a pattern (worker-*) or all.")
 	if c.offersNew {
-		u.Notef("For new Cloud servers instead, answer %s.", answerNew)
+		u.Notef("For new Cloud servers instead, enter %s.", answerNew)
 	}
 	return u.askUntilValid(ctx, c, question, c.free, func(servers []client.Server) error {
 		if len(servers)+len(c.members) == 0 {
-			return errors.New("choose at least one, or stop with Ctrl-C")
+			return errors.New("choose at least one, or press Ctrl-C to exit")
 		}
 		return nil
 	})
@@ -240,10 +240,10 @@ func (u *upRun) askForControlPlanes(ctx context.Context, c serverChoice, listSho
 		proposal = "no more"
 	}
 
-	u.Notef("\nControl planes run the Kubernetes API. With three, one of them may fail.")
+	u.Notef("\nControl planes run the Kubernetes API. Three tolerate the loss of one.")
 	planes, err := u.askUntilValid(ctx, c, "Control planes ["+proposal+"]: ", listed, func(servers []client.Server) error {
 		if i := slices.IndexFunc(servers, func(s client.Server) bool { return !containsServer(c.added, s) }); i >= 0 {
-			return fmt.Errorf("%s is not among the servers that you chose", servers[i].Name)
+			return fmt.Errorf("%s is not one of the selected servers", servers[i].Name)
 		}
 		return nil
 	})

@@ -48,7 +48,7 @@ func (u *upRun) startInstalls(ctx context.Context) (installs []progress.Operatio
 		return nil, err
 	}
 	for _, s := range filterServers(w.named, func(s client.Server) bool { return containsServer(w.unavailable, s) }) {
-		u.NoteWrapped("Left out: " + s.Name + ". " + s.Condition.Why)
+		u.NoteWrapped("Skipped: " + s.Name + ". " + s.Condition.Why)
 	}
 	u.dropUnnamedMembers(&w)
 	if err := u.dropUnwantedRetry(&w); err != nil {
@@ -181,7 +181,7 @@ func (u *upRun) dropUnnamedMembers(w *upWork) {
 
 	w.unstarted = slices.DeleteFunc(w.unstarted, func(s client.Server) bool { return containsServer(left, s) })
 	w.stopped = slices.DeleteFunc(w.stopped, func(o client.Operation) bool { return containsServer(left, client.Server{ID: o.Server.ID}) })
-	u.NoteWrapped("Assigned, but not installed: " + term.SummarizeNames(namesOf(left)) + ". To install such a server, name it with --servers.")
+	u.NoteWrapped("Assigned, but not installed: " + term.SummarizeNames(namesOf(left)) + ". To install one, pass it to --servers.")
 }
 
 // checkUnstarted refuses members that are nodes of another cluster, as checkFree does for other servers.
@@ -191,14 +191,14 @@ func (u *upRun) checkUnstarted(ctx context.Context, members []client.Server) err
 	}
 	problems := []error{u.findForeignNodes(ctx)}
 	for _, s := range filterServers(members, u.isForeignNode) {
-		problems = append(problems, fleet.Errorf(fleet.Refused, "server %s is not installed, but a Talos node runs on it", s.Name).
+		problems = append(problems, fleet.Errorf(fleet.Refused, "server %s is not installed, but is running a Talos node", s.Name).
 			WithHint("%s\n%s", freeNodeHint(s.Arg()), dropServerHint(s.Arg())))
 	}
 	return errors.Join(problems...)
 }
 
 func dropServerHint(server string) string {
-	return "To go on without it, leave it out of --servers after this: talos-manager server assign " + term.QuoteForShell(server) + " --cluster ''"
+	return "To continue without it, omit it from --servers after running: talos-manager server assign " + term.QuoteForShell(server) + " --cluster ''"
 }
 
 func (u *upRun) isStoppedInstall(o client.Operation) bool {
@@ -230,7 +230,7 @@ func (u *upRun) checkControlPlanes(ctx context.Context, w *upWork) error {
 		return nil
 	}
 	if len(planes) == 0 {
-		return fleet.Errorf(fleet.Invalid, "cluster %s has no control plane", u.cluster.Name).WithHint("name a free server with --control-planes")
+		return fleet.Errorf(fleet.Invalid, "cluster %s has no control plane", u.cluster.Name).WithHint("specify an unassigned server with --control-planes")
 	}
 	installsWithoutEndpoint := u.cluster.Endpoint == fleet.PendingEndpoint && len(w.toInstall()) > 0
 	if w.setsEndpoint = u.cluster.ID == "" || installsWithoutEndpoint; w.setsEndpoint {
@@ -324,7 +324,7 @@ func (u *upRun) checkAsksNothing(ctx context.Context, server client.Ref) error {
 	if err != nil || v.Question == "" {
 		return err
 	}
-	return unansweredError(server.Name, v.Question, "if you want that, add --answer "+term.QuoteForShell(server.Arg()+"=SERIAL")+" with a serial number from the question\n"+dropServerHint(server.Arg()))
+	return unansweredError(server.Name, v.Question, "to confirm, add --answer "+term.QuoteForShell(server.Arg()+"=SERIAL")+" with a serial number from the prompt\n"+dropServerHint(server.Arg()))
 }
 
 // watchFromNow calls get, which may also continue the operation, and prepares to follow only the new log lines.

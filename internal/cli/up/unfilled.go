@@ -94,7 +94,7 @@ func (u *upRun) describeChoices(w upWork, o client.Order) string {
 		return command
 	}
 	lines := []string{
-		"the missing servers are not bought until you choose. Servers that exist are billed.",
+		"the missing servers are not ordered until you choose an option. Existing servers are billed.",
 		"For another type or location: " + up("TYPE", "LOCATION", w.size()),
 	}
 	w.replaceUnfilled()
@@ -114,7 +114,7 @@ func (u *upRun) saveKubeconfigOfPartialCluster(ctx context.Context) (err error) 
 	}
 	kubectl, err := u.ensureKubeconfig(ctx)
 	if err == nil {
-		u.Notef("Cluster %s runs with the nodes that have joined: %s get nodes\n", u.cluster.Name, kubectl)
+		u.Notef("Cluster %s is running with the nodes that have joined: %s get nodes\n", u.cluster.Name, kubectl)
 	}
 	return err
 }

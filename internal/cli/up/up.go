@@ -69,7 +69,7 @@ func (o *Flags) addsServers() bool { return o.namesServers() || o.Cloud.isSet() 
 // checkFlags refuses mistakes that show without a manager.
 func (u *upRun) checkFlags() (err error) {
 	if u.Token != "" && !strings.HasPrefix(u.Token, "tm_") {
-		return &term.UsageError{Text: "up: --token is for the API token of a manager, which begins with tm_", Hint: "give the token of a Cloud project by HCLOUD_TOKEN or --token-stdin"}
+		return &term.UsageError{Text: "up: --token expects a manager API token, which begins with tm_", Hint: "pass a Cloud project token with HCLOUD_TOKEN or --token-stdin"}
 	}
 	if u.answers, err = parseInstallAnswers(u.flags.Answers); err != nil {
 		return err
@@ -99,7 +99,7 @@ func (u *upRun) checkAnswersForNewManager() error {
 }
 
 func missingAnswer(what, hint string) error {
-	return &term.UsageError{Text: "up: nobody is at a terminal to name " + what, Hint: hint}
+	return &term.UsageError{Text: "up: there is no terminal to prompt for " + what, Hint: hint}
 }
 
 func missingServers() error {
@@ -111,7 +111,7 @@ func missingConfirmation(orders bool) error {
 	if orders {
 		effect = "be ordered"
 	}
-	return fleet.Errorf(fleet.Refused, "up: servers will %s, and nobody is at a terminal to confirm it", effect).WithHint("add --yes if you want that")
+	return fleet.Errorf(fleet.Refused, "up: servers will %s: confirmation required, but there is no terminal", effect).WithHint("add --yes to confirm")
 }
 
 func (u *upRun) run(ctx context.Context) error {
@@ -132,7 +132,7 @@ func (u *upRun) run(ctx context.Context) error {
 	}
 	u.cluster = chooseCluster(clusters.Items, u.cluster.Name)
 	if u.cluster.ID != "" && u.flags.NamesFirewall && u.flags.Firewall != u.cluster.Firewall {
-		return &term.UsageError{Text: "up: --firewall is for a new cluster, and " + u.cluster.Name + " exists", Hint: "leave it out, and use the command cluster firewall"}
+		return &term.UsageError{Text: "up: --firewall applies only to a new cluster, and " + u.cluster.Name + " already exists", Hint: "omit it, and use firewall enable or firewall disable"}
 	}
 
 	installs, err := u.startInstalls(ctx)
@@ -161,7 +161,7 @@ func (u *upRun) lock(ctx context.Context) (unlock func(), err error) {
 		return func() {}, nil //nolint:nilerr // see above
 	}
 	if !lock.Locked() {
-		u.Notef("waiting for another talos-manager up on this computer; it may have a question")
+		u.Notef("waiting for another talos-manager up on this machine; it may need input")
 		err = wait.Until(ctx, "another up", managerPollInterval, func(context.Context) (bool, error) { return lock.TryLock() })
 	}
 	if err != nil {
@@ -195,9 +195,9 @@ func chooseCluster(all []client.Cluster, name string) client.Cluster {
 func (u *upRun) listClusters(all client.List[client.Cluster]) error {
 	if u.flags.addsServers() {
 		names := lists.Map(all.Items, func(c client.Cluster) string { return c.Name })
-		return &term.UsageError{Text: "up: which cluster? There are " + term.SummarizeNames(names), Hint: u.CommandLineWith("CLUSTER")}
+		return &term.UsageError{Text: "up: specify a cluster: " + term.SummarizeNames(names), Hint: u.CommandLineWith("CLUSTER")}
 	}
-	defer u.Notef("To continue with one of them, or for a new one: talos-manager up CLUSTER")
+	defer u.Notef("To continue with one of them, or create a new one: talos-manager up CLUSTER")
 	return u.ShowClusters(all)
 }
 
@@ -227,15 +227,15 @@ func (u *upRun) finish(ctx context.Context, h client.ClusterHealth) (err error) 
 		fmt.Fprintf(t, "Cluster %s is %s: %s, Kubernetes %s.\n",
 			u.cluster.Name, state, fleet.FormatCount(len(h.Nodes), "node"), term.StripControlChars(h.Kubernetes.Version))
 		fmt.Fprintf(t, "  use it\t%s get nodes\n", kubectl)
-		fmt.Fprintf(t, "  look at it\t%s\n", u.client.URL())
+		fmt.Fprintf(t, "  open the console\t%s\n", u.client.URL())
 		fmt.Fprintf(t, "  add servers\ttalos-manager up %s %s\n", u.cluster.Name, u.flagsForMoreServers(len(h.Nodes)))
 		if u.cluster.Firewall {
 			fmt.Fprintf(t, "  open ports\ttalos-manager firewall enable %s --port web\n", u.cluster.Name)
 		}
 		fmt.Fprintf(t, "  remove it\ttalos-manager down %s\n", u.cluster.Name)
 		if u.local != nil {
-			fmt.Fprintf(t, "  for lasting use\ttalos-manager move USER@SERVER --host NAME\n")
-			fmt.Fprintf(t, "Until then, only this computer has the cluster's keys: back up the data folder.\n")
+			fmt.Fprintf(t, "  for production\ttalos-manager move USER@SERVER --host NAME\n")
+			fmt.Fprintf(t, "Until then, only this machine has the cluster's keys: back up the data directory.\n")
 		}
 	})
 }
