@@ -81,7 +81,7 @@ func (ls *Layers) resolveHashPrefix(ctx context.Context, layer resolvedLayer, pr
 		hash = r.Revision
 	}
 	if hash == "" {
-		return "", fleet.Errorf(fleet.NotFound, "%s has no revision %q", layer.title, prefix).WithHint("see its revision history; a unique prefix is enough")
+		return "", fleet.Errorf(fleet.NotFound, "%s has no revision %q", layer.title, prefix).WithHint("list them with `talos-manager layer revisions LAYER`; a unique prefix is enough")
 	}
 	return hash, nil
 }
