@@ -34,7 +34,7 @@ func (s *site) commandLoginPage(w http.ResponseWriter, r *http.Request) error {
 	if d.Code != "" && d.Redirect != "" { // a redirect would belong to the form, which may not lead to another origin
 		w.Header().Set("Refresh", "0; url="+d.callbackURL())
 	}
-	f := page.FrameData{Title: "Log in the command line", Version: s.Version, Theme: page.RequestTheme(r), Assets: s.Assets}
+	f := page.FrameData{Title: "CLI login", Version: s.Version, Theme: page.RequestTheme(r), Assets: s.Assets}
 	return page.WriteHTML(r.Context(), w, http.StatusOK, page.Frame(f, commandLogin(d, s.Assets)))
 }
 

@@ -120,7 +120,7 @@ func (s *site) acceptInvitation(w http.ResponseWriter, r *http.Request) error {
 	case needsCode:
 		next = codePageURL("/")
 	default:
-		page.SetFlash(w, r, "Your password is set. Now protect it with a second factor")
+		page.SetFlash(w, r, "Your password is set. Now enable two-factor authentication")
 	}
 	http.Redirect(w, r, next, http.StatusSeeOther)
 	return nil

@@ -167,7 +167,7 @@ function list(field, view, problems) {
   });
   const ol = document.createElement("ol");
   ol.append(...items);
-  const fine = element("p", field.value.trim() ? "Talos takes it, on every server that uses it." : "");
+  const fine = element("p", field.value.trim() ? "Valid for all servers that use it." : "");
   fine.className = "hint";
   box.replaceChildren(items.length ? ol : fine);
   box.dataset.checked = view.state.doc.length;

@@ -11,7 +11,7 @@ import (
 // bulkApply applies the saved settings to nodes.
 func (s *Site) bulkApply() bulkAction {
 	b := s.bulkVerb(verb.Apply, nil)
-	b.summary, b.donePrefix = "The nodes get the saved settings. Before a node reboots, its pods move to other nodes.", "Applying the settings to "
+	b.summary, b.donePrefix = "Applies the saved machine config. A node that needs a reboot is drained first.", "Applying the machine config to "
 	b.inputs = func(r *http.Request) (all []input, err error) {
 		for _, o := range verb.Apply.OptionList() {
 			if !o.Main {

@@ -88,7 +88,7 @@ func (s *Site) bulkLoader(b bulkAction) page.Loader {
 			return view, err
 		}
 		if len(ids) > maxBulkServers {
-			return view, fleet.Errorf(fleet.Invalid, "you chose %d servers; at most %d are possible at once", len(ids), maxBulkServers).WithHint("choose fewer, for example by location or state")
+			return view, fleet.Errorf(fleet.Invalid, "you selected %d servers; the limit is %d", len(ids), maxBulkServers).WithHint("select fewer, for example by location or state")
 		}
 
 		if len(ids) == 0 {
@@ -190,7 +190,7 @@ func (s *Site) checkBulk(r *http.Request, req request, rows []planRow) (p plan, 
 		p.Verdict = hasWarnings
 	}
 	if skipped := len(rows) - len(eligibleIDs(rows)); skipped > 0 {
-		p.Verdict = fmt.Sprintf("Checked just now: %d of %d left out", skipped, len(rows))
+		p.Verdict = fmt.Sprintf("Prechecks: %d of %d skipped", skipped, len(rows))
 	}
 	return p, refresh
 }
@@ -257,7 +257,7 @@ func (s *Site) startBulk(w http.ResponseWriter, r *http.Request, b bulkAction) e
 
 func (s *Site) validateBulk(r *http.Request, b bulkAction, ids []string) error {
 	if len(ids) == 0 || len(ids) > maxBulkServers {
-		return fleet.Errorf(fleet.Invalid, "you chose no server, or more than %d", maxBulkServers).WithHint("tick some in the table of servers")
+		return fleet.Errorf(fleet.Invalid, "select between 1 and %d servers", maxBulkServers).WithHint("select them on the Servers page")
 	}
 	var invalid error
 	if b.validate != nil {

@@ -13,14 +13,14 @@ import (
 func (s *Site) bulkRescue() bulkAction {
 	return bulkAction{
 		path: "/rescue", action: "rescue-server", title: "Boot the rescue system", button: "Boot the rescue system on %s", noun: "server", donePrefix: "Booting the rescue system on ",
-		summary: "What runs on the servers stops without warning. Their disks are only read. Servers above Hetzner’s hourly limit of restarts wait.",
+		summary: "Running workloads stop without warning. Disks are only read. Servers over Hetzner’s hourly reset limit wait.",
 		command: page.Command{Label: "Boot them into the rescue system", CLI: "server rescue SERVER", API: "POST /api/v1/servers/SERVER/rescue"},
 		describe: func(v fleet.Server, row *planRow) {
 			switch {
 			case v.State == fleet.Ready || v.State == fleet.Configured:
-				row.Skipped = "it is a node. Take it out of its cluster first"
+				row.Skipped = "it is a node. Detach it from its cluster first"
 			case v.Provider == fleet.Manual:
-				row.Detail += " Nothing restarts: boot its rescue system yourself."
+				row.Detail += " No automatic restart: boot its rescue system manually."
 			}
 		},
 		start: func(r *http.Request, actor, id string) (fleet.Operation, error) {
@@ -32,7 +32,7 @@ func (s *Site) bulkRescue() bulkAction {
 func (s *Site) bulkAssign() bulkAction {
 	return bulkAction{
 		path: "/servers/assign", action: "assign-server", title: "Assign servers", button: "Assign %s", noun: "server", donePrefix: "Changed the assignment of ",
-		summary: "Nothing changes on the servers now. If the config of a server would break, that server stays as it is.",
+		summary: "The servers are not changed yet. A server whose config would become invalid is skipped.",
 		command: page.Command{
 			Label: "Assign servers", CLI: "server assign SERVER SERVER --cluster CLUSTER --role worker", API: `PATCH /api/v1/servers/SERVER/assignment {"cluster": "CLUSTER", "role": "worker"}`,
 		},
@@ -62,7 +62,7 @@ func (s *Site) assignOne(r *http.Request, actor, id string) error {
 	}
 	change := readAssignmentChange(r)
 	if v.IsNode() && change.Cluster != nil && *change.Cluster == "" {
-		return fleet.Errorf(fleet.Refused, "%s is a node", v.Name).WithHint("take it out of its cluster on its own page")
+		return fleet.Errorf(fleet.Refused, "%s is a node", v.Name).WithHint("detach it from its cluster on the server’s page")
 	}
 	_, err = s.Manager.Assign(r.Context(), actor, id, change)
 	return err
@@ -72,7 +72,7 @@ func (s *Site) assignOne(r *http.Request, actor, id string) error {
 const keepValue = "as-it-is"
 
 func (s *Site) loadAssignInputs(r *http.Request) ([]input, error) {
-	keep, inherit := page.Option{Value: keepValue, Name: "As it is"}, page.Option{Name: "From the cluster"}
+	keep, inherit := page.Option{Value: keepValue, Name: "Unchanged"}, page.Option{Name: "Cluster default"}
 	clusters, err := s.ClusterOptions(r.Context(), keep)
 	if err != nil {
 		return nil, err
@@ -87,8 +87,8 @@ func (s *Site) loadAssignInputs(r *http.Request) ([]input, error) {
 		return input{Kind: selectInput, Field: page.Field{Form: bulkForm, Name: name, Label: fleet.Capitalize(name), Hint: hint, Value: keepValue, Options: options}}
 	}
 	return []input{
-		list("cluster", "", append(clusters, page.Option{Value: records.Unassigned, Name: "None: take them out"})),
-		list("role", "If a server has none, it is guessed from the name.", append([]page.Option{keep}, records.RoleOptions()[1:]...)),
+		list("cluster", "", append(clusters, page.Option{Value: records.Unassigned, Name: "None (unassign)"})),
+		list("role", "A missing role is inferred from the server’s name.", append([]page.Option{keep}, records.RoleOptions()[1:]...)),
 		list("config", "", configs),
 		list("schematic", "", schematics),
 	}, err
@@ -112,15 +112,15 @@ func readAssignmentChange(r *http.Request) (change client.AssignmentChange) {
 func (s *Site) bulkVSwitch() bulkAction {
 	return bulkAction{
 		path: "/servers/vswitch", action: "change-server", title: "Move servers into a vSwitch", button: "Change the vSwitch of %s", noun: "server", donePrefix: "Changing the vSwitch of ",
-		summary: "Each server leaves its present vSwitch. A node stays in the vSwitch of its cluster, because it would lose its private network.",
-		command: page.Command{Label: "Move one of them", CLI: "server vswitch SERVER VSWITCH", API: `PATCH /api/v1/servers/SERVER {"vSwitch": "VSWITCH-ID"}`},
+		summary: "Each server leaves its current vSwitch. Nodes stay in their cluster’s vSwitch, to keep their private network.",
+		command: page.Command{Label: "Move one server", CLI: "server vswitch SERVER VSWITCH", API: `PATCH /api/v1/servers/SERVER {"vSwitch": "VSWITCH-ID"}`},
 		inputs:  s.loadVSwitchInputs,
 		describe: func(v fleet.Server, row *planRow) {
 			switch {
 			case v.Provider != fleet.HetznerRobot:
-				row.Skipped = "only a dedicated server of Robot can be in a vSwitch"
+				row.Skipped = "only dedicated (Robot) servers can join a vSwitch"
 			case v.VSwitchID != "":
-				row.Detail += " It is in a vSwitch now."
+				row.Detail += " Already in a vSwitch."
 			}
 		},
 		start: func(r *http.Request, actor, id string) (fleet.Operation, error) {
@@ -131,12 +131,12 @@ func (s *Site) bulkVSwitch() bulkAction {
 
 func (s *Site) loadVSwitchInputs(r *http.Request) ([]input, error) {
 	all, err := s.Store.VSwitches(r.Context(), "")
-	options := []page.Option{{Name: "None: take them out"}}
+	options := []page.Option{{Name: "None (detach)"}}
 	for _, v := range all {
 		if v.MissingAt.IsZero() {
 			options = append(options, page.Option{Value: v.ID, Name: fmt.Sprintf("%s, VLAN %d", v.Name, v.VLAN)})
 		}
 	}
-	field := page.Field{Form: bulkForm, Name: "vswitch", Label: "vSwitch", Options: options, Hint: "Robot makes one change at a time, in 10 to 120 s."}
+	field := page.Field{Form: bulkForm, Name: "vswitch", Label: "vSwitch", Options: options, Hint: "Robot applies one change at a time, in 10 to 120 s."}
 	return []input{{Kind: selectInput, Field: field}}, err
 }

@@ -15,12 +15,12 @@ func (s *Site) fitDestroy(ctx context.Context, req *request) error {
 	order, err := s.OrderOf(ctx, req.server)
 	switch {
 	case order.ID == "":
-		req.Page.Summary = "The manager has not created this server, so it only lets go of it. It is wiped and leaves its cluster. It stays at its provider, and you go on paying for it."
-		req.Page.Heading, req.Loses = "Wipe and let go of %s", "everything on its system disk, also the volumes that pods keep there."
+		req.Page.Summary = "The manager did not create this server, so it does not delete it. The server is wiped and leaves its cluster. It stays at its provider and is still billed."
+		req.Page.Heading, req.Loses = "Wipe and release %s", "everything on its system disk, including local pod volumes."
 	case req.server.IsNode():
-		req.Page.Summary = "The manager has created this server. It leaves its cluster, and is deleted at Hetzner."
+		req.Page.Summary = "The manager created this server. It leaves its cluster and is deleted at Hetzner."
 	default:
-		req.Page.Summary = "The manager has created this server, and deletes it at Hetzner."
+		req.Page.Summary = "The manager created this server, and deletes it at Hetzner."
 	}
 	return err
 }

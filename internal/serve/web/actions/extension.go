@@ -31,9 +31,9 @@ func (s *Site) installedExtensionChoices(ctx context.Context, req request) (all 
 
 // noExtensionView replaces the page that removes an extension, if its target has none.
 func (req request) noExtensionView() page.View {
-	form := page.ActionForm{Title: req.Heading(req.targetName()), Back: req.targetURL(), Refusal: req.targetName() + " has no extension of your own."}
+	form := page.ActionForm{Title: req.Heading(req.targetName()), Back: req.targetURL(), Refusal: req.targetName() + " has no custom extensions."}
 	if req.Target() == verb.Server {
-		form.Refusal = req.targetName() + " has no extension of its own. An extension of its cluster is removed on the cluster’s page."
+		form.Refusal = req.targetName() + " has no custom extensions of its own. Remove cluster-wide extensions on the cluster’s page."
 	}
 	return req.inFrame(page.View{
 		Address: req.address(), Commands: []page.Command{listExtensionsCommand()},

@@ -66,8 +66,8 @@ func (s *Site) uploadLoader(v verb.Verb) page.Loader {
 		}
 
 		d := uploadData{More: max(0, len(uploads)-maxEarlierUploads), Form: page.ActionForm{
-			Name: uploadFormName, Title: v.Heading(req.targetName()), Post: req.uploadURL(), Back: req.targetURL(), Button: "Upload and check it", Small: true, Upload: true,
-			Summary: "Upload an extension of your own. The next page shows the plan, and no node changes before you confirm it.",
+			Name: uploadFormName, Title: v.Heading(req.targetName()), Post: req.uploadURL(), Back: req.targetURL(), Button: "Upload and validate", Small: true, Upload: true,
+			Summary: "Upload a custom extension. The next page shows the plan, and no node changes until you confirm it.",
 		}}
 		for _, e := range uploads[:len(uploads)-d.More] {
 			d.Earlier = append(d.Earlier, earlierUpload{e, req.installURL(e)})
@@ -90,7 +90,7 @@ func (s *Site) uploadExtension(w http.ResponseWriter, r *http.Request, v verb.Ve
 	httpd.DiscardFor(refusedUploadTime, r.Body) // a browser shows no answer before it has sent everything
 
 	if lint, ok := errors.AsType[*extension.LintError](err); ok {
-		refusal := page.Notice{Tone: page.Broken, Text: "The extension was not kept.", Hint: "Correct the errors below, and upload it again."}
+		refusal := page.Notice{Tone: page.Broken, Text: "The extension was rejected.", Hint: "Fix the errors below and upload it again."}
 		return s.RedirectWithForm(w, r, req.uploadURL(), page.SentForm{InputOnly: true, Status: http.StatusUnprocessableEntity, Notice: &refusal, Problems: problemNotices(lint.Problems)})
 	}
 	if err != nil {
@@ -107,7 +107,7 @@ func (s *Site) addExtension(r *http.Request) (fleet.Extension, extension.Problem
 		return fleet.Extension{}, nil, err
 	}
 	if file == nil {
-		return fleet.Extension{}, nil, fleet.Errorf(fleet.Invalid, "choose the archive of the extension")
+		return fleet.Extension{}, nil, fleet.Errorf(fleet.Invalid, "choose the extension’s archive")
 	}
 	return s.Manager.AddExtension(r.Context(), access.Actor(r.Context()), file)
 }

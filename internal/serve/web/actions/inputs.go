@@ -75,12 +75,12 @@ func (req request) offers(o verb.Option) bool {
 
 // otherFields are the text fields for values that the manager cannot list.
 var otherFields = map[verb.Source]page.Field{
-	verb.TalosVersions:      {Label: "Another version", Hint: "Instead of the one chosen above."},
-	verb.KubernetesVersions: {Label: "Another version", Hint: "Instead of the one chosen above."},
-	verb.FreeServers:        {Label: "Another free server", Hint: "Its name, if the list does not have it."},
-	verb.WorkerCounts:       {Label: "Another number of workers", Hint: "A number, or a share of the nodes such as 20%."},
+	verb.TalosVersions:      {Label: "Other version", Hint: "Overrides the selection above."},
+	verb.KubernetesVersions: {Label: "Other version", Hint: "Overrides the selection above."},
+	verb.FreeServers:        {Label: "Other unassigned server", Hint: "Enter its name if it is not listed."},
+	verb.WorkerCounts:       {Label: "Custom max unavailable", Hint: "A number of workers, or a percentage such as 20%."},
 	verb.Volumes:            {Label: "Delete these volumes instead", Placeholder: "EPHEMERAL,u-data"},
-	verb.ControlPlanes:      {Label: "Other members of etcd that never come back", Hint: "Their hostnames, separated by commas."},
+	verb.ControlPlanes:      {Label: "Other permanently lost etcd members", Hint: "Comma-separated hostnames."},
 }
 
 // settleValue makes the option's value and its choices agree, so that the page shows exactly what it would start. Without a valid
@@ -141,7 +141,7 @@ func (s *Site) loadChoices(ctx context.Context, req request, o verb.Option) ([]p
 	case verb.KubernetesVersions:
 		return kubernetesChoices(req.cluster), nil
 	case verb.LaterKubernetesVersions:
-		return []page.Choice{{Name: "No"}, {Value: verb.Newest, Name: "Yes, to the version that comes with this Talos"}}, nil
+		return []page.Choice{{Name: "No"}, {Value: verb.Newest, Name: "Yes, to the default for this Talos version"}}, nil
 	case verb.WorkerCounts:
 		return s.workerCountChoices(ctx, req)
 	case verb.FreeServers:
@@ -158,9 +158,9 @@ func (s *Site) loadChoices(ctx context.Context, req request, o verb.Option) ([]p
 		return otherDiskChoices(req.server), nil
 	case verb.Volumes:
 		return []page.Choice{
-			{Name: "Everything that Talos keeps", Meaning: "Its config and its data. It is no node afterwards."},
-			{Value: "EPHEMERAL", Name: "Only its data", Meaning: "What pods keep on the disk, images and logs. It comes back as a node."},
-			{Value: "none", Name: "Only other disks", Meaning: "Tick them under “More”."},
+			{Name: "Config and data", Meaning: "The server is no longer a node afterward."},
+			{Value: "EPHEMERAL", Name: "Data only", Meaning: "Local pod data, images and logs. The node rejoins the cluster."},
+			{Value: "none", Name: "Other disks only", Meaning: "Select them under “More”."},
 		}, nil
 	}
 	if req.IsPower() && o.Positional {
@@ -203,22 +203,22 @@ func (s *Site) freeServerChoices(ctx context.Context, node fleet.Server) ([]page
 	free, err := s.Store.Servers(ctx, store.ServerFilter{
 		Unassigned: true, States: []fleet.State{fleet.Known}, Architecture: node.Architecture, WithoutFacts: true, Limit: maxFreeServers,
 	})
-	all := []page.Choice{{Name: "Choose a free server"}}
+	all := []page.Choice{{Name: "Choose an unassigned server"}}
 	for _, v := range free {
 		all = append(all, page.Choice{Value: v.Ref(), Name: v.Name, Meaning: strings.Trim(v.Product+", "+page.FormatLocation(v.Location), ", ")})
 	}
 	if len(all) == 1 {
-		all[0].Name = "No server is free"
+		all[0].Name = "No unassigned servers"
 	}
 	return all, err
 }
 
 func (s *Site) snapshotChoices(ctx context.Context, c fleet.Cluster) ([]page.Choice, error) {
 	stored, err := s.Store.EtcdSnapshots(ctx, c.ID)
-	all := []page.Choice{{Name: "What the control planes have", Meaning: "The newest data that is left"}}
+	all := []page.Choice{{Name: "Current control plane data", Meaning: "The latest surviving data"}}
 	for _, snapshot := range stored {
 		all = append(all, page.Choice{
-			Value: snapshot.ID, Name: "Snapshot of " + page.FormatDateTime(snapshot.MadeAt) + " UTC", Meaning: fmt.Sprintf("From %s, revision %d", snapshot.Source, snapshot.Revision),
+			Value: snapshot.ID, Name: "Snapshot from " + page.FormatDateTime(snapshot.MadeAt) + " UTC", Meaning: fmt.Sprintf("From %s, revision %d", snapshot.Source, snapshot.Revision),
 		})
 	}
 	return all, err

@@ -91,7 +91,7 @@ func describeNodeName(v *fleet.Server) string {
 	if v.Hostname() == v.Name {
 		return ""
 	}
-	return "Its node is " + v.Hostname() + "."
+	return "Runs as node " + v.Hostname() + "."
 }
 
 func (sel nodeSelection) isPartial() bool {
@@ -194,9 +194,9 @@ func (f rolloutForecast) skipReason(v *fleet.Server) string {
 	case planned:
 		return ""
 	case v.Power == fleet.PowerOff:
-		return "it is off"
+		return "it is powered off"
 	case slices.Contains(f.plan.Unreachable, v.Name):
-		return "it does not answer"
+		return "it is unreachable"
 	case f.plan.Known:
 		return "there is nothing to do"
 	}
@@ -211,11 +211,11 @@ func (f rolloutForecast) describe(g nodeGroup) (row planRow, due int) {
 	v := g.first
 	role := page.RoleTitle(v.Assignment.Role) + "."
 	if v.Hostname() == f.leader {
-		role = "Control plane. It leads etcd, so it goes last."
+		role = "Control plane. The etcd leader goes last."
 	}
 	row = planRow{Name: v.Name, Detail: role + operation.JoinSentences([]string{describeNodeName(v), f.steps[v.ID].Summary, f.steps[v.ID].Pods}), Skipped: f.skipReason(v)}
 	if !g.ticked {
-		row.Skipped = "it is not ticked"
+		row.Skipped = "not selected"
 	}
 	if row.Skipped != "" {
 		return row, 0
@@ -224,9 +224,9 @@ func (f rolloutForecast) describe(g nodeGroup) (row planRow, due int) {
 }
 
 func (f rolloutForecast) describeGroup(g nodeGroup) (row planRow, due int) {
-	row = planRow{Name: fleet.FormatCount(g.count, "control plane"), Detail: "One at a time. The leader of etcd goes last."}
+	row = planRow{Name: fleet.FormatCount(g.count, "control plane"), Detail: "One at a time. The etcd leader goes last."}
 	if g.first.Assignment.Role != fleet.ControlPlane {
-		site := "an unknown place"
+		site := "an unknown location"
 		if g.first.Location != "" {
 			site = records.SiteOf(g.first.Location)
 		}
@@ -234,7 +234,7 @@ func (f rolloutForecast) describeGroup(g nodeGroup) (row planRow, due int) {
 		row.Detail = fleet.FormatCount(f.parallel, "worker") + " at a time."
 	}
 	if !g.ticked {
-		row.Skipped = "they are not ticked"
+		row.Skipped = "not selected"
 		return row, 0
 	}
 
@@ -252,7 +252,7 @@ func (f rolloutForecast) describeGroup(g nodeGroup) (row planRow, due int) {
 	row.Lines = append(changes.lines(maxChanges, "changes"), pods.lines(maxPodPreviews, "pods")...)
 	row.Abridged = len(changes.texts) > maxChanges
 	if len(skipped) > 0 {
-		row.Detail += " Left out: " + fleet.JoinTruncated(skipped, maxNames) + "."
+		row.Detail += " Skipped: " + fleet.JoinTruncated(skipped, maxNames) + "."
 	}
 	return row, g.count - len(skipped)
 }

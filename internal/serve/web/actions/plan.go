@@ -111,28 +111,28 @@ func (p *plan) setVerdict(req request, dryRun *operation.DryRunResult) {
 	case dryRun.Problem != nil:
 		notice := page.ErrorNotice(rewriteHint(req, dryRun.Problem))
 		notice.Hint = fleet.Capitalize(notice.Hint)
-		p.Verdict, p.Problem = "Checked just now: it cannot start", &notice
+		p.Verdict, p.Problem = "Prechecks failed", &notice
 	case len(dryRun.Plan.Unreachable) > 0:
-		p.Verdict = "Checked just now: " + fleet.FormatCount(len(dryRun.Plan.Unreachable), "node") + " cannot take part"
+		p.Verdict = "Prechecks: " + fleet.FormatCount(len(dryRun.Plan.Unreachable), "node") + " unreachable"
 	case dryRun.Question.Text == "" && dryRun.Question.Title != "":
-		p.Verdict = "Checked just now: there is nothing to do"
+		p.Verdict = "Prechecks: nothing to do"
 	case len(p.WarningKeys) > 0:
 		p.Verdict = hasWarnings
 	case len(p.Warnings) > 0:
-		p.Verdict = "Checked just now: another operation is running"
+		p.Verdict = "Prechecks: another operation is running"
 	default:
 		p.Verdict = allClear
 	}
 }
 
 const (
-	allClear    = "Checked just now: nothing is in the way"
-	hasWarnings = "Checked just now: read the warnings first"
+	allClear    = "Prechecks passed"
+	hasWarnings = "Prechecks: review the warnings"
 )
 
 func describeRole(v fleet.Server, cluster string) string {
 	if !v.Assignment.Assigned() {
-		return "In no cluster."
+		return "Unassigned."
 	}
 	return page.RoleTitle(v.Assignment.Role) + " of " + cluster + "."
 }
@@ -174,19 +174,19 @@ func (s *Site) loadWarnings(ctx context.Context, req request) (all []page.Notice
 				target = req.server.Name
 			}
 			text := page.Quote(v.Heading(target)) + " is running. " + consequence
-			all = append(all, page.Notice{Tone: page.Attention, Text: text, Link: page.Option{Value: page.RunURL(op), Name: "Open it"}})
+			all = append(all, page.Notice{Tone: page.Attention, Text: text, Link: page.Option{Value: page.RunURL(op), Name: "View operation"}})
 		}
 		return err
 	}
 
 	if req.server.ID != "" {
-		if err := warn(store.OperationFilter{ServerID: req.server.ID}, "No other operation can start on the server until it ends."); err != nil {
+		if err := warn(store.OperationFilter{ServerID: req.server.ID}, "No other operation can start on the server until it finishes."); err != nil {
 			return nil, err
 		}
 	}
-	consequence := "The two may have to wait for each other."
+	consequence := "One may have to wait for the other."
 	if req.server.ID != "" && req.Part == "Talos" {
-		consequence = "If this node changes its Talos now, that roll-out may stop at it, or undo the change. Let it finish first."
+		consequence = "If you change this node’s Talos version now, that rollout may fail or undo the change. Let it finish first."
 	}
 	for _, v := range verb.GeneratedFor(verb.Cluster) {
 		if req.cluster.ID == "" || !v.IsRollout() {

@@ -19,26 +19,26 @@ func powerChoices(server fleet.Server, state verb.Option) []page.Choice {
 func powerTexts(req request) (heading, summary string) {
 	switch req.values[req.PositionalOption().Name] {
 	case "on":
-		return "Switch on " + req.server.Name, "Its provider switches it on. Nothing is lost."
+		return "Power on " + req.server.Name, "The provider powers it on. No data is lost."
 	case "off":
-		return "Switch off " + req.server.Name, req.Page.Summary
+		return "Power off " + req.server.Name, req.Page.Summary
 	}
-	return "Switch " + req.server.Name + " off and on again", req.Page.Summary
+	return "Power-cycle " + req.server.Name, req.Page.Summary
 }
 
-const lostServerReason = "it was given up as lost, and would boot with its old data"
+const lostServerReason = "it was marked as lost, and would boot with stale data"
 
 // bulkPower switches servers on. Switching off is done one server at a time.
 func (s *Site) bulkPower() bulkAction {
 	b := s.bulkVerb(verb.Power, map[string]string{"state": "on"})
-	b.title, b.summary, b.noun, b.donePrefix = "Switch servers on", "Their providers switch them on. Nothing is lost.", "server", "Switching on "
+	b.title, b.summary, b.noun, b.donePrefix = "Power on servers", "Their providers power them on. No data is lost.", "server", "Powering on "
 	b.command = page.Command{Label: b.title, CLI: "server poweron SERVER SERVER", API: `POST /api/v1/servers/SERVER/power {"state": "on"}`}
 	b.describe = func(v fleet.Server, row *planRow) {
 		switch {
 		case v.IsLost():
 			row.Skipped = lostServerReason
 		case v.Provider == fleet.Manual:
-			row.Skipped = "it has no provider that could switch it"
+			row.Skipped = "it has no provider that can power it on"
 		}
 	}
 	return b

@@ -13,9 +13,9 @@ func (s *Site) bulkReboot() bulkAction {
 	const hard = "hard"
 	b := s.bulkVerb(verb.Reboot, nil, hard)
 	b.button, b.donePrefix = "Reboot %s", "Rebooting "
-	b.summary = "The workers reboot at the same time, and control planes one after the other. Nothing on their disks is lost."
+	b.summary = "Workers reboot in parallel, and control planes one at a time. No data on their disks is lost."
 	b.inputs = func(r *http.Request) ([]input, error) {
-		f := page.Field{Form: bulkForm, Name: hard, Label: "By force", Hint: "Their providers reset them, and no pod moves first.", Value: b.request(r).values[hard]}
+		f := page.Field{Form: bulkForm, Name: hard, Label: "Hard reset", Hint: "The provider resets them without draining.", Value: b.request(r).values[hard]}
 		return []input{{Kind: checkInput, Field: f}}, nil
 	}
 	b.describe = func(v fleet.Server, row *planRow) {

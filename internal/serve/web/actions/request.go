@@ -144,7 +144,7 @@ func (req request) missingChoice() error {
 	}
 	// An empty list of nodes would select all of them.
 	if req.nodes.isPartial() && req.nodes.tickedCount() == 0 {
-		return fleet.Errorf(fleet.Invalid, "tick at least one node")
+		return fleet.Errorf(fleet.Invalid, "select at least one node")
 	}
 	return nil
 }

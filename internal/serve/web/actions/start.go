@@ -120,7 +120,7 @@ func describeChoices(req request, remedy fleet.Remedy) string {
 		if value == "" || value == req.values[o.Name] {
 			continue
 		}
-		change := "tick " + page.Quote(o.Label)
+		change := "select " + page.Quote(o.Label)
 		if value != "true" {
 			change = "choose " + page.Quote(choiceName(o, value)) + " for " + page.Quote(o.Label)
 		}

@@ -57,26 +57,26 @@ func talosChoices(req request, releases []string, extensions []fleet.Extension) 
 			blocked = append(blocked, choice)
 			continue
 		case machineconfig.CheckVersions(release, req.cluster.KubernetesVersion) != nil:
-			choice.Meaning = "Needs a later Kubernetes first"
+			choice.Meaning = "Requires a newer Kubernetes version"
 			blocked = append(blocked, choice)
 			continue
 		case i == 0:
-			choice.Meaning = "The newest"
+			choice.Meaning = "Latest"
 		case !fleet.IsNewerMinor(release, running):
-			choice.Meaning = "Fixes only, the same minor version as now"
+			choice.Meaning = "Patch release of the current minor version"
 		}
 		possible = append(possible, choice)
 	}
 
 	if len(possible) == 0 {
-		possible = []page.Choice{{Value: running, Name: running, Meaning: "The same as now, for changed extensions or kernel arguments"}}
+		possible = []page.Choice{{Value: running, Name: running, Meaning: "Current version, to change extensions or kernel arguments"}}
 	}
 	return append(possible, blocked...)
 }
 
 // withCurrentChoice puts verb.Current first, in place of the running version.
 func withCurrentChoice(choices []page.Choice, running string) []page.Choice {
-	current := page.Choice{Value: verb.Current, Name: "The same version", Meaning: "Only the schematic and the extensions change"}
+	current := page.Choice{Value: verb.Current, Name: "Current version", Meaning: "Only the schematic and the extensions change"}
 	return append([]page.Choice{current}, slices.DeleteFunc(choices, func(c page.Choice) bool { return c.Value == running })...)
 }
 
@@ -85,8 +85,8 @@ func withCurrentChoice(choices []page.Choice, running string) []page.Choice {
 func kubernetesChoices(c fleet.Cluster) (all []page.Choice) {
 	for _, offer := range []page.Choice{
 		{Value: c.NextKubernetes(), Meaning: "The target version of " + c.Name},
-		{Value: machineconfig.DefaultKubernetesFor(c.TalosVersion), Meaning: "Comes with Talos " + c.TalosVersion},
-		{Value: machineconfig.DefaultKubernetes(), Meaning: "The newest"},
+		{Value: machineconfig.DefaultKubernetesFor(c.TalosVersion), Meaning: "Default for Talos " + c.TalosVersion},
+		{Value: machineconfig.DefaultKubernetes(), Meaning: "Latest"},
 	} {
 		if !fleet.IsOlder(c.KubernetesVersion, offer.Value) {
 			continue
@@ -100,7 +100,7 @@ func kubernetesChoices(c fleet.Cluster) (all []page.Choice) {
 		}
 	}
 	if len(all) == 0 {
-		all = []page.Choice{{Value: c.KubernetesVersion, Name: c.KubernetesVersion, Meaning: "The same as now"}}
+		all = []page.Choice{{Value: c.KubernetesVersion, Name: c.KubernetesVersion, Meaning: "Current version"}}
 	}
 	return all
 }

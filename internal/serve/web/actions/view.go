@@ -118,7 +118,7 @@ func describeForm(req request, d actionData) page.ActionForm {
 		}
 	}
 	if req.values["pods"] == "stop" {
-		summary += " As you chose, no pod moves: they stop with their node."
+		summary += " Draining is skipped, so pods stop with their node."
 	}
 
 	address := page.ActionURL(req.Verb, req.targetID(), nil)
@@ -134,7 +134,7 @@ func describeForm(req request, d actionData) page.ActionForm {
 		f.Hint = "You can pause after each node."
 	}
 	if total := d.Plan.duration(); total > 0 && req.IsRollout() {
-		f.Hint = "About " + fleet.FormatDuration(total) + " in all. " + f.Hint
+		f.Hint = "About " + fleet.FormatDuration(total) + " in total. " + f.Hint
 	}
 	return f
 }

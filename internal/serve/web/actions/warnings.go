@@ -19,7 +19,7 @@ const (
 	maxNames    = 3 // in one sentence
 )
 
-var errWarningsNotShown = errors.New("there are warnings that you have not seen")
+var errWarningsNotShown = errors.New("there are new warnings")
 
 // checkWarningsShown runs the dry run, and returns errWarningsNotShown if it has other warnings than the page showed. If the dry
 // run fails, the click confirms nothing: the operation is then refused, or asks by itself.
@@ -33,7 +33,7 @@ func (s *Site) checkWarningsShown(r *http.Request, req request, target string) (
 	}
 	if key := warningsKey(now); key != "" && !slices.Contains(strings.Fields(r.PostFormValue(warnedField)), key) {
 		return confirmation{}, fleet.Errorf(fleet.Conflict, "nothing has started on %s: %w", now.Name, errWarningsNotShown).
-			WithHint("read them below, then press the button again")
+			WithHint("review them below, then submit again")
 	}
 	return confirmation{true, now.Plan.Unreachable}, nil
 }

@@ -17,10 +17,10 @@ func (s *Site) LoadBackupPage(r *http.Request) (page.View, error) {
 	if err != nil {
 		return page.View{}, err
 	}
-	now := page.Command{Label: "Back it up", CLI: "cluster backup create " + page.ShellQuote(c.Name) + " --wait", API: "POST /api/v1/clusters/" + c.Name + "/backup {}"}
+	now := page.Command{Label: "Create a backup", CLI: "cluster backup create " + page.ShellQuote(c.Name) + " --wait", API: "POST /api/v1/clusters/" + c.Name + "/backup {}"}
 	if plan.Destination == "" {
 		if ask := page.WhomToAsk(r.Context(), "set-backup-plan", tabURL(c)); ask != "" {
-			form := page.ActionForm{Title: "Back up " + c.Name, Back: tabURL(c), Refusal: "Its backups must be set up first. " + ask}
+			form := page.ActionForm{Title: "Back up " + c.Name, Back: tabURL(c), Refusal: "Set up backups first. " + ask}
 			return newView(c, "/backup", form.Title, page.ActionPage(form), planCommand(c), now), nil
 		}
 		return newView(c, "/backup", "Back up "+c.Name, setupPage(s.newPlanForm(r, c, plan)), planCommand(c), now), nil
@@ -40,7 +40,7 @@ func (s *Site) BackUp(w http.ResponseWriter, r *http.Request) error {
 	case isSetup:
 		return s.setUp(w, r, c)
 	case plan.Destination == "":
-		return s.RejectForm(w, r, s.LoadBackupPage, fleet.Errorf(fleet.Invalid, "choose where the backups of %s go", c.Name))
+		return s.RejectForm(w, r, s.LoadBackupPage, fleet.Errorf(fleet.Invalid, "choose a backup destination for %s", c.Name))
 	}
 	return s.startBackup(w, r, c)
 }
@@ -74,14 +74,14 @@ func (s *Site) setUp(w http.ResponseWriter, r *http.Request, c fleet.Cluster) er
 
 // redirectSetUpAlready answers a setup form that was sent twice. It must not replace the key that the first request made.
 func (s *Site) redirectSetUpAlready(w http.ResponseWriter, r *http.Request, c fleet.Cluster) error {
-	return s.RedirectStarted(w, r, tabURL(c), "Backups of "+c.Name+" were set up already. Nothing was changed.")
+	return s.RedirectStarted(w, r, tabURL(c), "Backups of "+c.Name+" are already set up. Nothing was changed.")
 }
 
 // startBackup redirects to the run of a new backup, or of the backup that is being made.
 func (s *Site) startBackup(w http.ResponseWriter, r *http.Request, c fleet.Cluster) error {
 	ctx := r.Context()
 	if c.BootstrappedAt.IsZero() {
-		return s.RedirectStarted(w, r, tabURL(c), c.Name+" does not run yet, so there is nothing to back up now.")
+		return s.RedirectStarted(w, r, tabURL(c), c.Name+" is not running yet, so there is nothing to back up.")
 	}
 	op, startErr := s.Operations.Start(ctx, access.Actor(ctx), verb.Backup.Kind, c.ID, nil)
 	if startErr == nil {

@@ -5,8 +5,10 @@ package backups
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import "github.com/a-h/templ"
-import templruntime "github.com/a-h/templ/runtime"
+import (
+	"github.com/a-h/templ"
+	templruntime "github.com/a-h/templ/runtime"
+)
 
 import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -17,7 +19,7 @@ import (
 func backupForm(c fleet.Cluster) page.ActionForm {
 	return page.ActionForm{
 		Name: planFormName, Title: "Back up " + c.Name, Post: clusterURL(c, "/backup"), Back: tabURL(c),
-		Summary: "Saves etcd, the secrets and the machine configs: everything that brings " + c.Name + " back. Data in volumes is not included.",
+		Summary: "Saves etcd, the secrets and the machine configs: everything needed to restore " + c.Name + ". Volume data is not included.",
 	}
 }
 
@@ -87,7 +89,7 @@ func backupPage(c fleet.Cluster, plan fleet.BackupPlan) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 4, "\">Change the plan…</a>")
+				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 4, "\">Edit schedule…</a>")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -145,13 +147,13 @@ func setupPage(f planForm) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.PickField(f.field("where", "Where to", f.Where, ""), f.destinationChoices()).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.PickField(f.field("where", "Destination", f.Where, ""), f.destinationChoices()).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.PickField(f.field("every", "How often", "6h", ""), []page.Choice{
-				{Value: "6h", Name: "Every 6 hours", Meaning: "Each stays for 90 days: 360 files"},
-				{Value: "1h", Name: "Every hour", Meaning: "Each stays for 14 days: 336 files"},
+			templ_7745c5c3_Err = page.PickField(f.field("every", "Frequency", "6h", ""), []page.Choice{
+				{Value: "6h", Name: "Every 6 hours", Meaning: "Retained for 90 days: 360 files"},
+				{Value: "1h", Name: "Every hour", Meaning: "Retained for 14 days: 336 files"},
 			}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
@@ -164,7 +166,7 @@ func setupPage(f planForm) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 8, " <section class=\"card\" aria-labelledby=\"happens-title\"><h2 id=\"happens-title\">What happens</h2><ol class=\"rows backup-steps\">")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 8, " <section class=\"card\" aria-labelledby=\"happens-title\"><h2 id=\"happens-title\">Plan</h2><ol class=\"rows backup-steps\">")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -182,30 +184,30 @@ func setupPage(f planForm) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 10, " does not run yet. The first backup is made when it does.</span></li>")
+				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 10, " is not running yet. The first backup is created once it is.</span></li>")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
 			} else {
-				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 11, "<li><span>now</span><span>The first backup: a control plane writes a copy of etcd. ")
+				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 11, "<li><span>now</span><span>A control plane takes an etcd snapshot for the first backup. ")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
 				var templ_7745c5c3_Var8 string
 				templ_7745c5c3_Var8, templ_7745c5c3_Err = templ.JoinStringErrs(f.Cluster.Name)
 				if templ_7745c5c3_Err != nil {
-					return templ.Error{Err: templ_7745c5c3_Err, FileName: `backups/backup.templ`, Line: 51, Col: 104}
+					return templ.Error{Err: templ_7745c5c3_Err, FileName: `backups/backup.templ`, Line: 51, Col: 108}
 				}
 				_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var8))
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 12, " does not notice.</span></li>")
+				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 12, " is not affected.</span></li>")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
 			}
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 13, "<li><span>then</span><span>You get a key to save. Without it nobody can open a backup, not even this manager.</span></li><li><span>later</span><span>The next backups are made automatically. If they fail, the overview says so.</span></li></ol></section>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 13, "<li><span>then</span><span>You download the backup key. Without it, nobody can decrypt a backup, not even this manager.</span></li><li><span>later</span><span>Further backups run automatically. Failures appear on the overview.</span></li></ol></section>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -221,7 +223,7 @@ func setupPage(f planForm) templ.Component {
 					}()
 				}
 				ctx = templ.InitializeContext(ctx)
-				templ_7745c5c3_Err = page.TextField(f.field("recipient", "A key of your own", "", "The public one, of age or SSH. Then no key is made for you.")).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.TextField(f.field("recipient", "Custom key", "", "An age or SSH public key, used instead of a generated key.")).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}

@@ -40,7 +40,7 @@ func (s *Site) DownloadKey(w http.ResponseWriter, r *http.Request) error {
 	err = s.Manager.MarkBackupKeySaved(ctx, access.Actor(ctx), c, secret)
 	if err != nil && fleet.KindOf(err) == fleet.NotFound {
 		return s.RejectForm(w, r, s.LoadKeyPage, fleet.Errorf(fleet.NotFound, "this browser does not have the key, and the manager has no copy").
-			WithHint("Only the browser that asked for the key has it, until it is saved or the browser is closed. If you have no file %s, make a new key.", records.BackupKeyFileName(c.Name)))
+			WithHint("Only the browser that requested the key has it, until you save it or close the browser. If you do not have %s, create a new key.", records.BackupKeyFileName(c.Name)))
 	}
 	if err != nil {
 		return err

@@ -5,8 +5,10 @@ package backups
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import "github.com/a-h/templ"
-import templruntime "github.com/a-h/templ/runtime"
+import (
+	"github.com/a-h/templ"
+	templruntime "github.com/a-h/templ/runtime"
+)
 
 import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -64,12 +66,12 @@ func keyPage(c fleet.Cluster, plan fleet.BackupPlan) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			if plan.HasUnsavedKey() {
-				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 3, "<p>The current key was never saved. The backups that were made for it cannot be opened.</p>")
+				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 3, "<p>The current key was never saved. Backups encrypted with it cannot be decrypted.</p>")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
 			} else {
-				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 4, "<p>The existing backups open only with the current key. If you have it, keep it for as long as they stay.</p>")
+				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 4, "<p>Existing backups need the current key. If you have it, keep it until they expire.</p>")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -77,8 +79,8 @@ func keyPage(c fleet.Cluster, plan fleet.BackupPlan) templ.Component {
 			return nil
 		})
 		templ_7745c5c3_Err = page.ActionPage(page.ActionForm{
-			Name: "backup-key", Title: "Make a new backup key for " + c.Name, Post: clusterURL(c, "/backup-key"), Back: tabURL(c), Small: true,
-			Summary: "A backup for the new key is made at once, and you get the key to save.", Button: "Make a new key, and back up now",
+			Name: "backup-key", Title: "Create a new backup key for " + c.Name, Post: clusterURL(c, "/backup-key"), Back: tabURL(c), Small: true,
+			Summary: "Creates a key for you to download, and a backup encrypted with it.", Button: "Create key and back up",
 		}).Render(templ.WithChildren(ctx, templ_7745c5c3_Var2), templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err

@@ -66,24 +66,24 @@ func (f planForm) field(name, label, value, hint string) page.Field {
 
 func (f planForm) destinationChoices() []page.Choice {
 	all := []page.Choice{
-		{Value: toDisk, Name: "The disk of this manager", Meaning: f.Folder + ". Lost together with this machine."},
-		{Value: toBucket, Name: "A bucket", Meaning: "Hetzner Object Storage, or other S3 storage"},
+		{Value: toDisk, Name: "The manager’s disk", Meaning: f.Folder + ". Lost if this machine is lost."},
+		{Value: toBucket, Name: "S3 bucket", Meaning: "Hetzner Object Storage or compatible"},
 	}
 	if f.Plan.Destination != "" {
-		all = append(all, page.Choice{Value: toNowhere, Name: "Nowhere", Meaning: "No more backups are made. The existing files stay."})
+		all = append(all, page.Choice{Value: toNowhere, Name: "None", Meaning: "Disables backups. Existing files are kept."})
 	}
 	return all
 }
 
 // intervalField offers the usual intervals and the plan's own.
 func (f planForm) intervalField() page.Field {
-	field := f.field("every", "How often", formatInterval(f.Plan.Interval), "")
+	field := f.field("every", "Frequency", formatInterval(f.Plan.Interval), "")
 	all := []time.Duration{0, time.Hour, 3 * time.Hour, 6 * time.Hour, 12 * time.Hour, day, f.Plan.Interval}
 	slices.Sort(all)
 	for _, d := range slices.Compact(all) {
 		name := "Every " + fleet.FormatDuration(d)
 		if d == 0 {
-			name = "Only on request"
+			name = "On demand only"
 		}
 		field.Options = append(field.Options, page.Option{Value: formatInterval(d), Name: name})
 	}
@@ -113,7 +113,7 @@ func hasErrorUnderMore(ctx context.Context) bool {
 
 func planCommand(c fleet.Cluster) page.Command {
 	return page.Command{
-		Label: "Set where backups go", CLI: "cluster backup schedule " + page.ShellQuote(c.Name) + " --to /var/lib/talos-manager/backups --recipient age1... --every 6h",
+		Label: "Set the backup schedule", CLI: "cluster backup schedule " + page.ShellQuote(c.Name) + " --to /var/lib/talos-manager/backups --recipient age1... --every 6h",
 		API: "PUT /api/v1/clusters/" + c.Name + `/backup-plan {"to": "/var/lib/talos-manager/backups", "recipient": "age1...", "every": "6h"}`,
 	}
 }
@@ -129,7 +129,7 @@ func (s *Site) LoadPlanPage(r *http.Request) (page.View, error) {
 	}
 	f := s.newPlanForm(r, c, plan)
 	f.Files, err = s.Store.FileParts(r.Context(), c.ID)
-	return newView(c, "/backup-plan", "Backup plan", planPage(f), planCommand(c)), err
+	return newView(c, "/backup-plan", "Backup schedule", planPage(f), planCommand(c)), err
 }
 
 // ChangePlan saves a plan. A new destination or key gets its first backup at once.
@@ -139,7 +139,7 @@ func (s *Site) ChangePlan(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if old.Destination == "" {
-		return s.rejectPlanForm(w, r, s.LoadBackupPage, fleet.Errorf(fleet.Conflict, "%s has no backup plan to change", c.Name))
+		return s.rejectPlanForm(w, r, s.LoadBackupPage, fleet.Errorf(fleet.Conflict, "%s has no backup schedule to change", c.Name))
 	}
 	plan, err := s.readPlanForm(r, old)
 	if err != nil {
@@ -163,7 +163,7 @@ func (s *Site) readPlanForm(r *http.Request, old fleet.BackupPlan) (p fleet.Back
 	case where == toDisk:
 		p.Destination = cmp.Or(value("folder"), s.defaultFolder())
 		if !filepath.IsAbs(p.Destination) {
-			return p, invalidField("folder", "write the whole path of the folder, as "+s.defaultFolder())
+			return p, invalidField("folder", "enter an absolute path, such as "+s.defaultFolder())
 		}
 	case where == toBucket:
 		p = fleet.BackupPlan{Destination: strings.TrimSuffix(value("to"), "/"), Region: value("region"), KeyID: value("key"), Secret: value("secret")}
@@ -171,23 +171,23 @@ func (s *Site) readPlanForm(r *http.Request, old fleet.BackupPlan) (p fleet.Back
 			return p, err
 		}
 	default:
-		return p, invalidField("where", "choose where the backups go")
+		return p, invalidField("where", "choose a backup destination")
 	}
 
 	p.Recipient = cmp.Or(value("recipient"), old.Recipient)
 	if _, err := agekey.ParseRecipient(p.Recipient); err != nil && p.Recipient != "" {
-		return p, page.AtField("recipient", fleet.Errorf(fleet.Invalid, "%w", err).WithHint("give the public key, which begins with age1 or ssh-, or leave the field empty"))
+		return p, page.AtField("recipient", fleet.Errorf(fleet.Invalid, "%w", err).WithHint("enter a public key that starts with age1 or ssh-, or leave the field empty"))
 	}
 	if p.Interval, err = fleet.ParseDuration(value("every")); err != nil {
 		return p, page.AtField("every", err)
 	}
 	days, err := strconv.ParseFloat(cmp.Or(strings.ReplaceAll(value("days"), ",", "."), "0"), 64)
 	if err != nil || !(days >= 0 && days <= 100*365) {
-		return p, invalidField("days", "write a number of days, as 90, or leave the field empty")
+		return p, invalidField("days", "enter a number of days, such as 90, or leave the field empty")
 	}
 	p.KeepFor = time.Duration(days * float64(day))
 	if p.Keep, err = strconv.Atoi(cmp.Or(value("keep"), "0")); err != nil || p.Keep < 0 {
-		return p, invalidField("keep", "write a whole number, as 30, or leave the field empty")
+		return p, invalidField("keep", "enter a whole number, such as 30, or leave the field empty")
 	}
 	return p, nil
 }
@@ -196,11 +196,11 @@ func checkBucketFields(p, old fleet.BackupPlan) error {
 	_, bucket, _, _, _ := p.ParseS3()
 	switch {
 	case bucket == "":
-		return invalidField("to", "write the address of the bucket, as https://fsn1.your-objectstorage.com/BUCKET")
+		return invalidField("to", "enter the bucket URL, such as https://fsn1.your-objectstorage.com/BUCKET")
 	case p.KeyID == "":
 		return invalidField("key", "a bucket needs an access key")
 	case p.Secret == "" && (p.Destination != old.Destination || p.KeyID != old.KeyID):
-		return invalidField("secret", "the access key needs its secret")
+		return invalidField("secret", "the secret key is required")
 	}
 	return nil
 }

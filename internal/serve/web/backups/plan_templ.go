@@ -5,8 +5,10 @@ package backups
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import "github.com/a-h/templ"
-import templruntime "github.com/a-h/templ/runtime"
+import (
+	"github.com/a-h/templ"
+	templruntime "github.com/a-h/templ/runtime"
+)
 
 import "github.com/talos-manager/talos-manager/internal/serve/web/page"
 
@@ -51,7 +53,7 @@ func planPage(f planForm) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.PickField(f.field("where", "Where to", f.Where, ""), f.destinationChoices()).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.PickField(f.field("where", "Destination", f.Where, ""), f.destinationChoices()).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -63,7 +65,7 @@ func planPage(f planForm) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.TextField(f.field("days", "Days that a backup stays", formatLimit(f.Plan.KeepFor.Hours()/24), "Empty: for ever. The newest always stays.")).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.TextField(f.field("days", "Retention (days)", formatLimit(f.Plan.KeepFor.Hours()/24), "Default: forever. The latest is always kept.")).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -91,7 +93,7 @@ func planPage(f planForm) templ.Component {
 					}()
 				}
 				ctx = templ.InitializeContext(ctx)
-				templ_7745c5c3_Err = page.TextField(f.field("keep", "How many backups stay at most", formatLimit(float64(f.Plan.Keep)), "Empty: no limit.")).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.TextField(f.field("keep", "Maximum backups", formatLimit(float64(f.Plan.Keep)), "Default: no limit.")).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -99,7 +101,7 @@ func planPage(f planForm) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = page.TextField(f.field("recipient", "Another key of your own", "", "The public one, of age or SSH. Empty: the key stays as it is.")).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.TextField(f.field("recipient", "New custom key", "", "An age or SSH public key. Leave empty to keep the current key.")).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -120,8 +122,8 @@ func planPage(f planForm) templ.Component {
 			return nil
 		})
 		templ_7745c5c3_Err = page.ActionPage(page.ActionForm{
-			Name: planFormName, Title: "Change the backup plan of " + f.Cluster.Name, Post: clusterURL(f.Cluster, "/backup-plan"), Back: tabURL(f.Cluster), Button: "Save the plan",
-			Summary: "A new target or key gets its first backup at once. Backups that the plan no longer keeps are deleted after the next one.",
+			Name: planFormName, Title: "Edit the backup schedule of " + f.Cluster.Name, Post: clusterURL(f.Cluster, "/backup-plan"), Back: tabURL(f.Cluster), Button: "Save schedule",
+			Summary: "Changing the destination or key starts a backup. Backups beyond the retention limits are deleted after the next one.",
 		}).Render(templ.WithChildren(ctx, templ_7745c5c3_Var2), templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
@@ -151,20 +153,20 @@ func bucketFields(f planForm) templ.Component {
 			templ_7745c5c3_Var4 = templ.NopComponent
 		}
 		ctx = templ.ClearChildren(ctx)
-		secret := f.field("secret", "Secret of the access key", "", "")
+		secret := f.field("secret", "Secret key", "", "")
 		secret.InputType = "password"
 		if f.Bucket != "" {
-			secret.Hint = "Empty: it stays as it is."
+			secret.Hint = "Leave empty to keep it."
 		}
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 7, "<section class=\"card when-bucket\" aria-labelledby=\"bucket-title\"><h2 id=\"bucket-title\">The bucket</h2><div class=\"act-choices\">")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 7, "<section class=\"card when-bucket\" aria-labelledby=\"bucket-title\"><h2 id=\"bucket-title\">Bucket</h2><div class=\"act-choices\">")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = page.TextField(f.field("to", "Address", f.Bucket, "As https://fsn1.your-objectstorage.com/BUCKET")).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.TextField(f.field("to", "URL", f.Bucket, "Example: https://fsn1.your-objectstorage.com/BUCKET")).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = page.TextField(f.field("region", "Region", f.Plan.Region, "Only if the storage asks for one.")).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.TextField(f.field("region", "Region", f.Plan.Region, "Only if the storage requires one.")).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -205,7 +207,7 @@ func folderField(f planForm) templ.Component {
 			templ_7745c5c3_Var5 = templ.NopComponent
 		}
 		ctx = templ.ClearChildren(ctx)
-		templ_7745c5c3_Err = page.TextField(f.field("folder", "Folder on the manager’s disk", f.Folder, "Not used with a bucket.")).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.TextField(f.field("folder", "Directory on the manager", f.Folder, "Not used with a bucket.")).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}

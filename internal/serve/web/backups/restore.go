@@ -36,7 +36,7 @@ type restoreRun struct {
 
 func drillCommand(cluster string) page.Command {
 	return page.Command{
-		Label: "Test a restore on a machine with Linux and the key",
+		Label: "Test a restore on a Linux machine that has the key",
 		CLI:   "cluster backup test " + page.ShellQuote(cluster) + " --identity " + page.ShellQuote(records.BackupKeyFileName(cluster)),
 	}
 }
@@ -101,7 +101,7 @@ func takeKey(r *http.Request) (key []byte, field string, err error) {
 	defer func() { r.Form, r.PostForm = url.Values{}, url.Values{"form": {restoreFormName}} }()
 	// The body is limited to the same size, so no part of it is written to a temporary file.
 	if err := r.ParseMultipartForm(page.MaxFormBytes); err != nil && !errors.Is(err, http.ErrNotMultipart) {
-		return nil, "file", fleet.Errorf(fleet.Invalid, "the file is too large for a key, or arrived incomplete").WithHint("choose the key, not the backup")
+		return nil, "file", fleet.Errorf(fleet.Invalid, "the file is incomplete, or too large for a key").WithHint("choose the key, not the backup")
 	}
 	if file, _, err := r.FormFile("file"); err == nil {
 		defer file.Close()
@@ -111,7 +111,7 @@ func takeKey(r *http.Request) (key []byte, field string, err error) {
 	if text := r.PostFormValue("text"); strings.TrimSpace(text) != "" {
 		return []byte(text), "text", nil
 	}
-	return nil, "file", fleet.Errorf(fleet.Invalid, "choose the file with the key, or paste the key")
+	return nil, "file", fleet.Errorf(fleet.Invalid, "choose the key file, or paste the key")
 }
 
 // LoadRestoreRunPage loads the progress or the result of the last restore test that a manager ran for a cluster.

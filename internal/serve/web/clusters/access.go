@@ -111,9 +111,9 @@ func accessCommands(name string) []page.Command {
 		{Label: "Create a read-only talosconfig for a month", CLI: "cluster talosconfig " + name + " --role os:reader --expires 30d -f talosconfig", API: "POST " + path + `/access {"opens": "talos", "as": ["os:reader"], "lasts": "30d"}`},
 		{Label: "Fetch an admin kubeconfig", CLI: "cluster kubeconfig " + name + " -f kubeconfig", API: "GET " + path + "/kubeconfig"},
 		{Label: "List who has access", CLI: "cluster access list " + name, API: "GET " + path + "/access"},
-		{Label: "List what may stay open", CLI: "cluster access remaining " + name, API: "GET /api/v1/remaining-access?cluster=" + name},
-		{Label: "Replace its secrets, before it runs", CLI: "cluster replace-secrets " + name + " --secrets @secrets.yaml", API: "PUT " + path + `/secrets {"secrets": "…"}`},
-		{Label: "Create a bundle from the machine config of a control plane", CLI: "secrets generate --from-controlplane-config controlplane.yaml -o secrets.yaml"},
+		{Label: "List outstanding credentials", CLI: "cluster access remaining " + name, API: "GET /api/v1/remaining-access?cluster=" + name},
+		{Label: "Replace its secrets before the first install", CLI: "cluster replace-secrets " + name + " --secrets @secrets.yaml", API: "PUT " + path + `/secrets {"secrets": "…"}`},
+		{Label: "Create a secrets bundle from a control plane’s machine config", CLI: "secrets generate --from-controlplane-config controlplane.yaml -o secrets.yaml"},
 	}
 }
 
@@ -196,7 +196,7 @@ func parseLifetime(days string) (time.Duration, error) {
 	}
 	n, err := strconv.Atoi(strings.TrimSpace(days))
 	if err != nil || n < 1 || n > 10*366 {
-		return 0, fleet.Errorf(fleet.Invalid, "%q is not a number of days", days).WithHint("write it as 30")
+		return 0, fleet.Errorf(fleet.Invalid, "%q is not a number of days", days).WithHint("enter a number, such as 30")
 	}
 	return time.Duration(n) * 24 * time.Hour, nil
 }
@@ -207,10 +207,10 @@ func talosRoleOptions() []page.Option {
 
 func kubernetesRightsOptions() []page.Option {
 	return []page.Option{
-		{Value: "view", Name: "View: see everything but secrets"},
-		{Value: "edit", Name: "Edit: change workloads and secrets"},
-		{Value: "admin", Name: "Admin: also give rights to others"},
-		{Value: "", Name: "None: I make the binding myself"},
+		{Value: "view", Name: "View: read everything except Secrets"},
+		{Value: "edit", Name: "Edit: change workloads and Secrets"},
+		{Value: "admin", Name: "Admin: also manage RBAC"},
+		{Value: "", Name: "None: create the binding yourself"},
 	}
 }
 
@@ -220,9 +220,9 @@ func describeExpiry(g fleet.Grant) string {
 	day, left := g.ExpiresAt.UTC().Format(time.DateOnly), time.Until(g.ExpiresAt)
 	switch {
 	case left < 0:
-		return "ended on " + day
+		return "expired on " + day
 	case left < fleet.GrantRenewalWindow:
-		return "ends on " + day + ", in " + fleet.FormatDuration(left.Truncate(time.Hour)+time.Hour)
+		return "expires on " + day + ", in " + fleet.FormatDuration(left.Truncate(time.Hour)+time.Hour)
 	}
 	return "until " + day
 }

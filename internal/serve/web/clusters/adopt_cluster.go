@@ -21,11 +21,11 @@ const adoptClusterURL = "/clusters/adopt"
 func (s *Site) LoadAdoptClusterPage(r *http.Request) (page.View, error) {
 	result := page.SentFormFrom(r.Context()).Adopted
 	return page.View{
-		Title: "Take over a cluster", Section: "/clusters", Address: adoptClusterURL,
+		Title: "Adopt a cluster", Section: "/clusters", Address: adoptClusterURL,
 		Body: func([]fleet.LogLine) templ.Component { return adoptClusterPage(result) },
 		Commands: []page.Command{
-			{Label: "Show what would be taken over", CLI: "cluster adopt NAME --talosconfig FILE --dry-run", API: `POST /api/v1/clusters/NAME/adopt {"talosconfig": "…", "dryRun": true}`},
-			{Label: "Take over a cluster that runs already", CLI: "cluster adopt NAME --talosconfig FILE", API: `POST /api/v1/clusters/NAME/adopt {"talosconfig": "…"}`},
+			{Label: "Preview the adoption", CLI: "cluster adopt NAME --talosconfig FILE --dry-run", API: `POST /api/v1/clusters/NAME/adopt {"talosconfig": "…", "dryRun": true}`},
+			{Label: "Adopt a running cluster", CLI: "cluster adopt NAME --talosconfig FILE", API: `POST /api/v1/clusters/NAME/adopt {"talosconfig": "…"}`},
 		},
 	}, nil
 }
@@ -34,7 +34,7 @@ func (s *Site) LoadAdoptClusterPage(r *http.Request) (page.View, error) {
 func (s *Site) AdoptCluster(w http.ResponseWriter, r *http.Request) error {
 	text, err := readUpload(r)
 	if err == nil && text == nil {
-		err = fleet.Errorf(fleet.Invalid, "the talosconfig is missing").WithHint("choose its file, or paste it")
+		err = fleet.Errorf(fleet.Invalid, "a talosconfig is required").WithHint("choose its file, or paste it")
 	}
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadAdoptClusterPage, err)
@@ -55,7 +55,7 @@ func (s *Site) AdoptCluster(w http.ResponseWriter, r *http.Request) error {
 	if out.DryRun = o.DryRun || err != nil; out.DryRun {
 		f := page.SentForm{Form: r.PostForm, Adopted: &out}
 		if err != nil {
-			f.Notice = &page.Notice{Tone: page.Attention, Text: "Nothing was taken over yet: look at what would stay different"}
+			f.Notice = &page.Notice{Tone: page.Attention, Text: "Nothing was adopted yet: review the remaining differences"}
 		}
 		return s.RedirectWithForm(w, r, adoptClusterURL, f)
 	}

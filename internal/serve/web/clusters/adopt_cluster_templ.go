@@ -5,8 +5,10 @@ package clusters
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import "github.com/a-h/templ"
-import templruntime "github.com/a-h/templ/runtime"
+import (
+	"github.com/a-h/templ"
+	templruntime "github.com/a-h/templ/runtime"
+)
 
 import "github.com/talos-manager/talos-manager/internal/serve/web/page"
 
@@ -31,7 +33,7 @@ func adoptClusterPage(result *page.AdoptResult) templ.Component {
 			templ_7745c5c3_Var1 = templ.NopComponent
 		}
 		ctx = templ.ClearChildren(ctx)
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 1, "<div class=\"head\"><h1>Take over a cluster</h1></div>")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 1, "<div class=\"head\"><h1>Adopt a cluster</h1></div>")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -41,7 +43,7 @@ func adoptClusterPage(result *page.AdoptResult) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		}
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 2, "<section class=\"card\" aria-label=\"Take over a cluster that runs already\"><form method=\"post\" action=\"/clusters/adopt\" enctype=\"multipart/form-data\" class=\"stack\"><input type=\"hidden\" name=\"form\" value=\"adopt\"><p>The manager asks the cluster for its nodes, and each node for its machine config. It finds their servers in your accounts, and adds the others by their address. Custom settings become patches.</p><p class=\"hint\">No node changes. The manager first checks that it would give each node exactly what the node runs. If something would stay different, it shows that and stops.</p>")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 2, "<section class=\"card\" aria-label=\"Adopt a running cluster\"><form method=\"post\" action=\"/clusters/adopt\" enctype=\"multipart/form-data\" class=\"stack\"><input type=\"hidden\" name=\"form\" value=\"adopt\"><p>The manager discovers the cluster’s nodes and reads their machine configs. It matches them to servers in your provider accounts, and adds the rest by address. Custom settings are imported as patches.</p><p class=\"hint\">No node is changed. The manager first verifies that it renders exactly the config that each node runs. If not, it shows the differences and stops.</p>")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -49,23 +51,23 @@ func adoptClusterPage(result *page.AdoptResult) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = uploadFields("adopt", "Its talosconfig", "The file that talosctl uses for it, with the role os:admin. If you have none: the machine config of a control plane. This page does not keep it: after a preview, choose it again.").Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = uploadFields("adopt", "Talosconfig", "A talosconfig with the os:admin role, or a control plane’s machine config. This page does not keep the file, so choose it again after a preview.").Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 3, "<details class=\"more\"><summary>Context, addresses</summary><div class=\"cluster-pair\">")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 3, "<details class=\"more\"><summary>Context and addresses</summary><div class=\"cluster-pair\">")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = page.TextField(page.Field{Form: "adopt", Name: "context", Label: "Context", Hint: "Of the talosconfig. Empty: its current context."}).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.TextField(page.Field{Form: "adopt", Name: "context", Label: "Context", Hint: "Default: the talosconfig’s current context."}).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = page.TextField(page.Field{Form: "adopt", Name: "nodes", Label: "Addresses of all nodes", Placeholder: "203.0.113.10, 203.0.113.11", Hint: "Empty: the manager asks the cluster."}).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.TextField(page.Field{Form: "adopt", Name: "nodes", Label: "Node addresses", Placeholder: "203.0.113.10, 203.0.113.11", Hint: "List all nodes, or leave empty to discover them."}).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 4, "</div></details> <label class=\"check\"><input type=\"checkbox\" name=\"sure\" value=\"true\"> I have looked at what stays different; take it over</label><div class=\"row\"><button name=\"do\" value=\"try\" data-busy=\"Asking the nodes…\">Show what would be taken over</button> <button class=\"primary\" name=\"do\" value=\"adopt\" data-busy=\"Asking the nodes…\">Take over the cluster</button></div></form></section>")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 4, "</div></details> <label class=\"check\"><input type=\"checkbox\" name=\"sure\" value=\"true\"> Adopt despite the remaining differences</label><div class=\"row\"><button name=\"do\" value=\"try\" data-busy=\"Querying nodes…\">Preview</button> <button class=\"primary\" name=\"do\" value=\"adopt\" data-busy=\"Querying nodes…\">Adopt cluster</button></div></form></section>")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}

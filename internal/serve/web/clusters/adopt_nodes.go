@@ -28,11 +28,11 @@ func (s *Site) LoadAdoptNodesPage(r *http.Request) (page.View, error) {
 	}
 
 	v := f.view("/adopt", adoptNodesPage(d))
-	v.Title, v.Crumbs = "Take over nodes", crumbs(f.Cluster)
+	v.Title, v.Crumbs = "Adopt nodes", crumbs(f.Cluster)
 	v.Commands = []page.Command{
-		{Label: "Take over the nodes of a cluster that runs already", CLI: "cluster adopt " + d.Name, API: "POST /api/v1/clusters/" + d.Name + "/adopt {}"},
-		{Label: "Take over some of them", CLI: "server adopt SERVER --cluster " + d.Name, API: "POST /api/v1/clusters/" + d.Name + `/adopt {"servers": ["SERVER"]}`},
-		{Label: "Show what its nodes run differently from the records", CLI: "plan --running", API: `POST /api/v1/plan {"running": true}`},
+		{Label: "Adopt the nodes of a running cluster", CLI: "cluster adopt " + d.Name, API: "POST /api/v1/clusters/" + d.Name + "/adopt {}"},
+		{Label: "Adopt specific nodes", CLI: "server adopt SERVER --cluster " + d.Name, API: "POST /api/v1/clusters/" + d.Name + `/adopt {"servers": ["SERVER"]}`},
+		{Label: "Show config drift", CLI: "plan --running", API: `POST /api/v1/plan {"running": true}`},
 	}
 	return v, nil
 }
@@ -46,6 +46,6 @@ func (s *Site) AdoptNodes(w http.ResponseWriter, r *http.Request) error {
 func (s *Site) redirectToAdoption(w http.ResponseWriter, r *http.Request, c fleet.Cluster, taken takeover.Report) error {
 	s.DeleteSentForm(r)
 	return s.RedirectWithForm(w, r, "/clusters/"+c.ID+"/adopt", page.SentForm{
-		InputOnly: true, Adopted: &page.AdoptResult{Imported: taken.Imported, Differences: taken.Skipped}, Notice: &page.Notice{Tone: page.Ok, Text: "Created " + c.Name + ". Now take over its nodes"},
+		InputOnly: true, Adopted: &page.AdoptResult{Imported: taken.Imported, Differences: taken.Skipped}, Notice: &page.Notice{Tone: page.Ok, Text: "Created " + c.Name + ". Now adopt its nodes"},
 	})
 }

@@ -5,8 +5,10 @@ package clusters
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import "github.com/a-h/templ"
-import templruntime "github.com/a-h/templ/runtime"
+import (
+	"github.com/a-h/templ"
+	templruntime "github.com/a-h/templ/runtime"
+)
 
 import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -40,25 +42,25 @@ func adoptNodesPage(d adoptNodesData) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		}
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 1, "<section class=\"card\" aria-labelledby=\"adopt-title\"><h2 id=\"adopt-title\">Take over nodes that run already</h2>")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 1, "<section class=\"card\" aria-labelledby=\"adopt-title\"><h2 id=\"adopt-title\">Adopt running nodes</h2>")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
 		if len(d.Unadopted) > 0 {
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 2, "<p>These servers run as nodes of ")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 2, "<p>These servers are nodes of ")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 			var templ_7745c5c3_Var2 string
 			templ_7745c5c3_Var2, templ_7745c5c3_Err = templ.JoinStringErrs(d.Name)
 			if templ_7745c5c3_Err != nil {
-				return templ.Error{Err: templ_7745c5c3_Err, FileName: `clusters/adopt_nodes.templ`, Line: 15, Col: 44}
+				return templ.Error{Err: templ_7745c5c3_Err, FileName: `clusters/adopt_nodes.templ`, Line: 15, Col: 41}
 			}
 			_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var2))
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 3, ", but were not installed here:</p><ul class=\"bullets\">")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 3, ", but this manager did not install them:</p><ul class=\"bullets\">")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -112,7 +114,7 @@ func adoptNodesPage(d adoptNodesData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 9, "\" class=\"stack\"><input type=\"hidden\" name=\"form\" value=\"adopt\"><p>The manager asks all servers that it has not installed. A server that answers with the certificates of this cluster is recorded as its node, with its role, name and versions. Custom settings in its machine config become patches.</p><p class=\"hint\">No node changes. A server that answers with another identity, or in another role than it is assigned, is not taken over.</p><label class=\"check\"><input type=\"checkbox\" name=\"leave\" value=\"true\"")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 9, "\" class=\"stack\"><input type=\"hidden\" name=\"form\" value=\"adopt\"><p>The manager probes all servers that it did not install. Each one that presents this cluster’s certificates is recorded as a node, with its role, name and versions. Custom settings in its machine config are imported as patches.</p><p class=\"hint\">No node is changed. A server is not adopted if its identity differs, or its role does not match its assignment.</p><label class=\"check\"><input type=\"checkbox\" name=\"leave\" value=\"true\"")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -122,7 +124,7 @@ func adoptNodesPage(d adoptNodesData) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		}
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 11, "> Only list what nodes run differently from the records; save no patches</label><div class=\"row\"><button class=\"primary\" data-busy=\"Asking the servers…\">Find and take over its nodes</button></div></form></section>")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 11, "> Only list config drift; do not save patches</label><div class=\"row\"><button class=\"primary\" data-busy=\"Probing servers…\">Find and adopt nodes</button></div></form></section>")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -169,7 +171,7 @@ func adoptResultCard(a page.AdoptResult) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		if a.Queried && !a.DryRun && len(a.Nodes) == 0 {
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 14, "<p>Are its servers in your accounts, and is port 50000 open to this manager? Does the manager have the secrets of this cluster?</p>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 14, "<p>Check that the servers are in your provider accounts, that the manager can reach port 50000, and that it has this cluster’s secrets.</p>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -297,12 +299,12 @@ func adoptResultCard(a page.AdoptResult) templ.Component {
 						return templ_7745c5c3_Err
 					}
 				} else if n.Problem == "" {
-					templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: page.Ok, Label: "Taken over"}).Render(ctx, templ_7745c5c3_Buffer)
+					templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: page.Ok, Label: "Adopted"}).Render(ctx, templ_7745c5c3_Buffer)
 					if templ_7745c5c3_Err != nil {
 						return templ_7745c5c3_Err
 					}
 				} else {
-					templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: page.Attention, Label: "Not taken over"}).Render(ctx, templ_7745c5c3_Buffer)
+					templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: page.Attention, Label: "Not adopted"}).Render(ctx, templ_7745c5c3_Buffer)
 					if templ_7745c5c3_Err != nil {
 						return templ_7745c5c3_Err
 					}
@@ -348,17 +350,17 @@ func adoptResultCard(a page.AdoptResult) templ.Component {
 			}
 		}
 		if a.DryRun {
-			templ_7745c5c3_Err = adoptResultList("This would be taken over", a.Imported).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = adoptResultList("Would be imported", a.Imported).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 		} else {
-			templ_7745c5c3_Err = adoptResultList("In the records now", a.Imported).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = adoptResultList("Imported", a.Imported).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 		}
-		templ_7745c5c3_Err = adoptResultList("Nodes run this differently from the records", a.Differences).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = adoptResultList("Config drift", a.Differences).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}

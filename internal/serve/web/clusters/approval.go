@@ -26,9 +26,9 @@ func (s *Site) SetApproval(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	required, done := r.PostFormValue("required") != "false", c.Name+" requires a second person"
+	required, done := r.PostFormValue("required") != "false", c.Name+" requires approvals"
 	if !required {
-		done = c.Name + " no longer requires a second person"
+		done = c.Name + " no longer requires approvals"
 	}
 	if err := s.Operations.RequireApproval(r.Context(), access.Actor(r.Context()), c, required); err != nil {
 		return s.RejectForm(w, r, s.LoadSettingsPage, err)

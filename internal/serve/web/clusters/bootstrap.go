@@ -28,18 +28,18 @@ func (s *Site) LoadBootstrapPage(r *http.Request) (page.View, error) {
 		return page.View{}, err
 	}
 
-	title := "Start etcd of " + c.Name
+	title := "Bootstrap etcd of " + c.Name
 	form := page.ActionForm{
 		Name: "bootstrap", Title: title, Post: "/clusters/" + c.ID + "/bootstrap", Button: title, Back: "/clusters/" + c.ID, Small: true,
-		Summary: "etcd starts on the first control plane that comes up, once in the cluster’s life. Installing a control plane does this by itself.",
+		Summary: "Bootstraps etcd once, on the first available control plane. Installing a control plane does this automatically.",
 	}
 	switch {
 	case !c.BootstrappedAt.IsZero():
-		form.Refusal = "etcd has been started already. Starting it a second time would split it."
+		form.Refusal = "etcd is already bootstrapped. A second bootstrap would cause a split brain."
 	case controlPlanes == 0:
 		form.Refusal = c.Name + " has no control plane yet. Add one first."
 	}
-	command := page.Command{Label: "Start etcd of a new cluster", CLI: "cluster bootstrap " + c.Name + " --wait", API: "POST /api/v1/clusters/" + c.Name + "/bootstrap"}
+	command := page.Command{Label: "Bootstrap a new cluster", CLI: "cluster bootstrap " + c.Name + " --wait", API: "POST /api/v1/clusters/" + c.Name + "/bootstrap"}
 	return actionView(c, form, page.ActionPage(form), command), nil
 }
 

@@ -107,7 +107,7 @@ func groupMemberStatus(m client.GroupMember) page.Status {
 
 func describeReplacement(g client.WorkerGroup) string {
 	if g.ReplaceAfter == "never" {
-		return "A dead node is never replaced."
+		return "Auto-repair is disabled."
 	}
-	return "A dead node is replaced after " + g.ReplaceAfter + "."
+	return "Auto-repair replaces a failed node after " + g.ReplaceAfter + "."
 }

@@ -27,11 +27,11 @@ func (s *Site) LoadDeletePage(r *http.Request) (page.View, error) {
 	}
 
 	form := page.ActionForm{
-		Name: "delete", Title: "Delete the cluster " + c.Name, Post: "/clusters/" + c.ID + "/delete", Button: "Delete " + c.Name + " and its secrets", Back: "/clusters/" + c.ID,
-		Summary: "The manager forgets the cluster. If its nodes still run anywhere, you can no longer log in to them.", LosesData: true, Small: true,
+		Name: "delete", Title: "Delete cluster " + c.Name, Post: "/clusters/" + c.ID + "/delete", Button: "Delete " + c.Name + " and its secrets", Back: "/clusters/" + c.ID,
+		Summary: "Removes the cluster from the manager. You lose access to any of its nodes that are still running.", LosesData: true, Small: true,
 	}
 	if servers > 0 {
-		form.Refusal = fmt.Sprintf("%s still has %s. Take %s out of the cluster first, or choose “Destroy all servers” in its actions.", c.Name, fleet.FormatCount(servers, "server"), fleet.Plural(servers, "it", "them"))
+		form.Refusal = fmt.Sprintf("%s still has %s. Detach %s first, or choose “Destroy all servers” from the cluster’s actions.", c.Name, fleet.FormatCount(servers, "server"), fleet.Plural(servers, "it", "them"))
 	}
 	command := page.Command{Label: "Delete it and its secrets", CLI: "cluster delete " + c.Name, API: "DELETE /api/v1/clusters/" + c.Name}
 	return actionView(c, form, deletePage(form, c.Name, losses), command), nil
@@ -49,7 +49,7 @@ func (s *Site) loadLosses(ctx context.Context, c fleet.Cluster) ([]string, error
 		patches += max(len(layer.Patches), len(draft.Patches))
 	}
 	if patches > 0 {
-		losses = append(losses, fmt.Sprintf("Its own patches (%d), with their history", patches))
+		losses = append(losses, fmt.Sprintf("Its patches (%d) and their history", patches))
 	}
 
 	rules, err := s.Store.Rules(ctx, c.ID)

@@ -21,8 +21,8 @@ func (s *Site) LoadEndpointPage(r *http.Request) (page.View, error) {
 	}
 
 	form := page.ActionForm{
-		Name: "endpoint", Title: "Change the endpoint of " + c.Name, Post: "/clusters/" + c.ID + "/endpoint", Button: "Change the endpoint", Back: "/clusters/" + c.ID, Small: true,
-		Summary: "All running nodes get the new address of the Kubernetes API. No node reboots, but the API servers restart one after the other.",
+		Name: "endpoint", Title: "Change the endpoint of " + c.Name, Post: "/clusters/" + c.ID + "/endpoint", Button: "Change endpoint", Back: "/clusters/" + c.ID, Small: true,
+		Summary: "Applies the new Kubernetes API endpoint to all running nodes. No node reboots, but the API servers restart one at a time.",
 	}
 	command := page.Command{
 		Label: "Change its endpoint", CLI: "cluster endpoint " + c.Name + " https://HOST:6443 --wait",

@@ -5,8 +5,10 @@ package clusters
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import "github.com/a-h/templ"
-import templruntime "github.com/a-h/templ/runtime"
+import (
+	"github.com/a-h/templ"
+	templruntime "github.com/a-h/templ/runtime"
+)
 
 import "github.com/talos-manager/talos-manager/internal/serve/web/page"
 
@@ -55,7 +57,7 @@ func endpointPage(form page.ActionForm, endpoint, warning string) templ.Componen
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 2, " <ul class=\"bullets\"><li>Existing kubeconfigs still name the old endpoint.</li><li>A node that does not answer keeps the old one. Set the same endpoint again when it is back.</li></ul>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 2, " <ul class=\"bullets\"><li>Existing kubeconfigs still point to the old endpoint.</li><li>An unreachable node keeps the old endpoint. Repeat the change when it is back.</li></ul>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -71,7 +73,7 @@ func endpointPage(form page.ActionForm, endpoint, warning string) templ.Componen
 					}()
 				}
 				ctx = templ.InitializeContext(ctx)
-				templ_7745c5c3_Err = page.CheckField(page.Field{Form: form.Name, Name: "tokens", Label: "Pods may lose their tokens until they are restarted", Hint: "Only needed before Talos 1.14."}).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.CheckField(page.Field{Form: form.Name, Name: "tokens", Label: "Allow pod tokens to be invalid until the pods restart", Hint: "Only needed before Talos 1.14."}).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}

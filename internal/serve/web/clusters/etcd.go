@@ -38,12 +38,12 @@ func (s *Site) loadEtcdPart(r *http.Request, f frame) (page.Part, error) {
 
 func etcdStatus(report health.ClusterReport) page.Status {
 	h := report.EtcdHealth()
-	members := fmt.Sprintf("%d of %d members run", h.Running, h.Voters)
+	members := fmt.Sprintf("%d of %d members are running", h.Running, h.Voters)
 	switch {
 	case h.Voters == 0:
 		return page.Status{Tone: page.Attention, Label: "Unknown", Detail: "No control plane listed its members."}
 	case h.Split:
-		return page.Status{Tone: page.Broken, Label: "Members differ", Detail: "Control planes list different members, so etcd may be split. Restore none of them before you know why."}
+		return page.Status{Tone: page.Broken, Label: "Members differ", Detail: "Control planes report different members: possible split brain. Find the cause before you restore any of them."}
 	case h.Running < h.Quorum:
 		return page.Status{Tone: page.Broken, Label: "No quorum", Detail: fmt.Sprintf("%s, and %d are needed.", members, h.Quorum)}
 	}
@@ -80,7 +80,7 @@ func (s *Site) ForfeitEtcdLeadership(w http.ResponseWriter, r *http.Request) err
 		return s.RejectForm(w, r, s.LoadSettingsPage, err)
 	}
 	leader, _ := status.Leader()
-	return s.RedirectDone(w, r, etcdURL(r.PathValue("ref")), leader.Name()+" leads etcd now")
+	return s.RedirectDone(w, r, etcdURL(r.PathValue("ref")), leader.Name()+" is now the etcd leader")
 }
 
 // DisarmEtcdAlarms clears the alarms of all members.
@@ -91,7 +91,7 @@ func (s *Site) DisarmEtcdAlarms(w http.ResponseWriter, r *http.Request) error {
 	}
 	text := "Alarms disarmed"
 	if status.Alarmed {
-		text = "The alarm came back: make room first"
+		text = "The alarm was raised again: free up space first"
 	}
 	return s.RedirectDone(w, r, etcdURL(r.PathValue("ref")), text)
 }
@@ -116,10 +116,10 @@ func (s *Site) LoadRemoveEtcdMemberPage(r *http.Request) (page.View, error) {
 
 	form := page.ActionForm{
 		Name: "remove", Title: "Remove " + member + " from etcd", Post: removeMemberURL(c.ID, member), Button: "Remove " + member, Back: settingsURL(c.ID),
-		Summary: "Do this only if its server is lost for good. The manager refuses to remove a member that still runs.", LosesData: true, Small: true,
+		Summary: "Do this only if its server is permanently lost. The manager refuses to remove a running member.", LosesData: true, Small: true,
 	}
 	command := page.Command{
-		Label: "Remove a dead member from etcd", CLI: "etcd remove " + c.Name + " " + page.ShellQuote(member),
+		Label: "Remove a failed etcd member", CLI: "etcd remove " + c.Name + " " + page.ShellQuote(member),
 		API: "POST /api/v1/clusters/" + c.Name + "/etcd/remove " + fmt.Sprintf(`{"member": %q}`, member),
 	}
 	return actionView(c, form, removeMemberPage(form, member, describeRemoval(c.Health, member)), command), nil
@@ -129,7 +129,7 @@ func (s *Site) LoadRemoveEtcdMemberPage(r *http.Request) (page.View, error) {
 func describeRemoval(recorded fleet.ClusterHealth, member string) string {
 	i := slices.IndexFunc(recorded.Members, func(m fleet.EtcdMember) bool { return m.Name == member })
 	if i < 0 {
-		return "member " + member + " of etcd with its data"
+		return "etcd member " + member + " and its data"
 	}
 	_, voters := recorded.CountVoters()
 	return etcd.Health{Voters: voters}.DescribeRemoval(etcd.Member{Hostname: member, Learner: recorded.Members[i].Learner})

@@ -5,8 +5,10 @@ package clusters
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import "github.com/a-h/templ"
-import templruntime "github.com/a-h/templ/runtime"
+import (
+	"github.com/a-h/templ"
+	templruntime "github.com/a-h/templ/runtime"
+)
 
 import (
 	"fmt"
@@ -57,7 +59,7 @@ func etcdCard(d etcdData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 3, "\">Ask the members now</a>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 3, "\">Refresh</a>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -68,7 +70,7 @@ func etcdCard(d etcdData) templ.Component {
 		}
 		switch {
 		case !d.Bootstrapped:
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 5, "<p>It has not started yet. The install of the first control plane starts it.</p>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 5, "<p>Not bootstrapped yet. Installing the first control plane bootstraps etcd.</p>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -173,7 +175,7 @@ func etcdAnswer(d etcdData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 14, "\"><button>Change the leader</button></form>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 14, "\"><button>Transfer leadership</button></form>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -192,7 +194,7 @@ func etcdAnswer(d etcdData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 16, "\"><button>Disarm the alarms</button></form>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 16, "\"><button>Disarm alarms</button></form>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -363,15 +365,15 @@ func memberItem(clusterID string, m etcd.Member) templ.Component {
 }
 
 func describeMember(m etcd.Member) string {
-	facts := []string{"Votes"}
+	facts := []string{"Voter"}
 	switch {
 	case m.Leader:
-		facts[0] = "Leads"
+		facts[0] = "Leader"
 	case m.Learner:
-		facts[0] = "A learner, without a vote yet"
+		facts[0] = "Learner (non-voting)"
 	}
 	if m.Hostname != "" && m.ServerID == "" {
-		facts = append(facts, "No server of this cluster has its name")
+		facts = append(facts, "No matching server in this cluster")
 	}
 	if len(m.NotSeenBy) > 0 {
 		facts = append(facts, "Not listed by "+strings.Join(m.NotSeenBy, ", "))
@@ -383,7 +385,7 @@ func describeMember(m etcd.Member) string {
 		facts = append(facts, "Alarm "+alarm)
 	}
 	if m.Size > 0 {
-		facts = append(facts, fmt.Sprintf("Its database has %s, %d%% in use", fleet.FormatBytes(m.Size), m.InUse*100/m.Size))
+		facts = append(facts, fmt.Sprintf("Database size %s, %d%% in use", fleet.FormatBytes(m.Size), m.InUse*100/m.Size))
 	}
 	return strings.Join(facts, ". ") + "."
 }

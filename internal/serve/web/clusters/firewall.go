@@ -50,7 +50,7 @@ func (s *Site) LoadFirewallPage(r *http.Request) (page.View, error) {
 	v.Sheet = func() (page.Sheet, error) { return firewallSheet(report), nil }
 	v.Commands = []page.Command{
 		{Label: "Show its firewall", CLI: "firewall show " + name, API: "GET /api/v1/clusters/" + name + "/firewall"},
-		{Label: "Try its ports", CLI: "firewall check " + name, API: "POST /api/v1/clusters/" + name + "/firewall/check"},
+		{Label: "Test its ports", CLI: "firewall check " + name, API: "POST /api/v1/clusters/" + name + "/firewall/check"},
 	}
 	return v, nil
 }
@@ -102,20 +102,20 @@ func (s *Site) loadFirewallRefusal(ctx context.Context, clusterID string, proble
 func firewallStatus(report client.Firewall) page.Status {
 	switch report.State {
 	case client.FirewallOff:
-		return page.Status{Label: "Off", Detail: "The manager closes no port. Unless you filter them yourself, etcd, the kubelets and Talos’ API answer everybody, protected only by certificates."}
+		return page.Status{Label: "Disabled", Detail: "All ports are open. Unless you filter traffic yourself, etcd, the kubelets and the Talos API are public, protected only by certificates."}
 	case client.FirewallUpdating:
 		return page.Status{Tone: page.Working, Label: fleet.Capitalize(report.Summary)}
 	case client.FirewallPending:
-		return page.Status{Tone: page.Attention, Label: fleet.Capitalize(report.Summary), Detail: "Each node gets its rules as soon as it answers."}
+		return page.Status{Tone: page.Attention, Label: fleet.Capitalize(report.Summary), Detail: "Each node gets its rules as soon as it is reachable."}
 	case client.FirewallStopped:
-		return page.Status{Tone: page.Attention, Label: fleet.Capitalize(report.Summary), Detail: "Some nodes may have other rules than this page shows."}
+		return page.Status{Tone: page.Attention, Label: fleet.Capitalize(report.Summary), Detail: "The rules on some nodes may differ from this page."}
 	case client.FirewallRefused:
-		return page.Status{Tone: page.Broken, Label: "On, but the settings are refused", Detail: "The nodes keep the rules that they have."}
+		return page.Status{Tone: page.Broken, Label: "Enabled, but the settings are invalid", Detail: "The nodes keep their current rules."}
 	}
 	if slices.ContainsFunc(report.Nodes, func(n client.FirewallNodes) bool { return n.Unfiltered }) {
-		return page.Status{Tone: page.Attention, Label: "On, but Talos does not filter on all nodes"}
+		return page.Status{Tone: page.Attention, Label: "Enabled, but not enforced on all nodes"}
 	}
-	return page.Status{Tone: page.Ok, Label: "On", Detail: "Only the ports below are open. The rules follow when nodes join or leave."}
+	return page.Status{Tone: page.Ok, Label: "Enabled", Detail: "Only the ports below are open. The rules update when nodes join or leave."}
 }
 
 // serviceGroup is a part of the table of ports.
@@ -126,7 +126,7 @@ type serviceGroup struct {
 
 // groupServices puts what people choose before what the nodes need. The row of all other ports comes last.
 func groupServices(all []client.FirewallService) []serviceGroup {
-	groups := []serviceGroup{{Title: "APIs"}, {Title: "Own ports"}, {Title: "What nodes need among each other"}, {Title: "Closed"}}
+	groups := []serviceGroup{{Title: "APIs"}, {Title: "Custom rules"}, {Title: "Node-to-node traffic"}, {Title: "Closed"}}
 	for _, s := range all {
 		i := 2
 		switch {
@@ -143,7 +143,7 @@ func groupServices(all []client.FirewallService) []serviceGroup {
 }
 
 func firewallSheet(report client.Firewall) page.Sheet {
-	sheet := page.Sheet{Name: report.Cluster + "-firewall", Columns: []string{"service", "from", "ports", "on"}}
+	sheet := page.Sheet{Name: report.Cluster + "-firewall", Title: "firewall rules", Columns: []string{"service", "from", "ports", "on"}}
 	for _, s := range report.Services {
 		sheet.Rows = append(sheet.Rows, []string{s.Name, s.From, s.Ports, s.On})
 	}

@@ -25,11 +25,11 @@ func (s *Site) CheckFirewall(w http.ResponseWriter, r *http.Request) error {
 func checkStatus(check client.FirewallCheck) page.Status {
 	switch {
 	case len(check.Faults) > 0:
-		return page.Status{Tone: page.Broken, Label: fleet.FormatCount(len(check.Faults), "fault")}
+		return page.Status{Tone: page.Broken, Label: fleet.FormatCount(len(check.Faults), "problem")}
 	case !check.On:
-		return page.Status{Label: "No fault, but the firewall is off"}
+		return page.Status{Label: "No problems, but the firewall is disabled"}
 	}
-	return page.Status{Tone: page.Ok, Label: "What was measured agrees with the rules"}
+	return page.Status{Tone: page.Ok, Label: "The results match the rules"}
 }
 
 // checkRemedies returns the pages that may mend a check's faults. The hints of the faults are only text.
@@ -49,7 +49,7 @@ func describeReach(p client.CheckedPath) string {
 	case client.ReachYes:
 		return "reached"
 	case client.ReachNo:
-		return "not reached"
+		return "unreachable"
 	}
 	return p.Reach
 }

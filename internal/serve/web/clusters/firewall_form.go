@@ -69,7 +69,7 @@ type portOffer struct {
 // portOffers returns the usual ports and the published ones, except those whose name is among the own ports already.
 func portOffers(ports string, warnings []client.FirewallWarning) []portOffer {
 	all := []portOffer{
-		{"Open the web ports", "tcp 80 and 443, for an ingress controller", []string{"web: tcp 80,443"}},
+		{"Open HTTP and HTTPS", "tcp 80 and 443, for an ingress controller", []string{"web: tcp 80,443"}},
 		{"Open all NodePorts", "tcp and udp 30000-32767", []string{"nodeports: tcp+udp 30000-32767"}},
 	}
 	for _, w := range warnings {
@@ -100,16 +100,16 @@ func (s *Site) LoadFirewallFormPage(r *http.Request) (page.View, error) {
 	fields := firewallFields(fleet.FirewallSettings(saved.Settings))
 	applyFlags(fields, r.URL.Query())
 	form := firewallActionForm(c, saved.Settings.On)
-	form.Summary = "It closes all ports of the nodes except those below. What the nodes need among each other stays open, and the manager is always let in."
-	form.Button, form.Hint = "Show what changes", "Nothing is saved yet."
+	form.Summary = "Closes all node ports except those below. Required node-to-node traffic and the manager are always allowed."
+	form.Button, form.Hint = "Preview changes", "Nothing is saved yet."
 	offers := portOffers(page.FieldValue(ctx, firewallForm, "ports", fields.Get("ports")), saved.Warnings)
 	return firewallActionView(c, form, firewallFormPage(form, fields, offers), firewallOnCommand(c, saved.Settings, saved.Settings)), nil
 }
 
 func firewallActionForm(c fleet.Cluster, isOn bool) page.ActionForm {
-	form := page.ActionForm{Name: firewallForm, Title: "Switch on the firewall of " + c.Name, Post: firewallURL(c.ID) + "/on", Back: firewallURL(c.ID)}
+	form := page.ActionForm{Name: firewallForm, Title: "Enable the firewall of " + c.Name, Post: firewallURL(c.ID) + "/on", Back: firewallURL(c.ID)}
 	if isOn {
-		form.Title = "Change the firewall of " + c.Name
+		form.Title = "Edit the firewall of " + c.Name
 	}
 	return form
 }
@@ -140,7 +140,7 @@ func (s *Site) SetFirewall(w http.ResponseWriter, r *http.Request) error {
 		return s.RejectForm(w, r, s.LoadFirewallFormPage, err)
 	}
 	if preview.key() != r.PostForm.Get("shown") {
-		notice := page.Notice{Tone: page.Attention, Text: "Nothing was saved, because the cluster or its firewall has changed since the preview. This is the new preview."}
+		notice := page.Notice{Tone: page.Attention, Text: "Nothing was saved, because the cluster or its firewall changed after the preview. Review the new preview."}
 		return s.RedirectWithForm(w, r, address, page.SentForm{Form: r.PostForm, Notice: &notice})
 	}
 	return s.saveFirewall(w, r, settings, s.LoadFirewallFormPage)
@@ -161,13 +161,13 @@ func (s *Site) LoadFirewallOffPage(r *http.Request) (page.View, error) {
 		return page.View{}, err
 	}
 	form := page.ActionForm{
-		Name: "firewall-off", Title: "Switch off the firewall of " + c.Name, Post: firewallURL(c.ID) + "/off", Back: firewallURL(c.ID), Small: true,
-		Summary: "The manager removes its rules from the nodes and from the providers’ firewalls. No node reboots.", Button: "Open all ports",
+		Name: "firewall-off", Title: "Disable the firewall of " + c.Name, Post: firewallURL(c.ID) + "/off", Back: firewallURL(c.ID), Small: true,
+		Summary: "Removes the manager’s rules from the nodes and the provider firewalls. No node reboots.", Button: "Open all ports",
 	}
 	if !settings.On {
-		form.Refusal = "It is off already."
+		form.Refusal = "The firewall is already disabled."
 	}
-	command := page.Command{Label: "Switch it off", CLI: "firewall disable " + c.Name, API: "PUT /api/v1/clusters/" + c.Name + "/firewall {}"}
+	command := page.Command{Label: "Disable the firewall", CLI: "firewall disable " + c.Name, API: "PUT /api/v1/clusters/" + c.Name + "/firewall {}"}
 	return firewallActionView(c, form, firewallOffPage(form), command), nil
 }
 

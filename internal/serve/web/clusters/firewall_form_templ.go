@@ -5,8 +5,10 @@ package clusters
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import "github.com/a-h/templ"
-import templruntime "github.com/a-h/templ/runtime"
+import (
+	"github.com/a-h/templ"
+	templruntime "github.com/a-h/templ/runtime"
+)
 
 import (
 	"context"
@@ -57,11 +59,11 @@ func firewallFormPage(form page.ActionForm, fields url.Values, offers []portOffe
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.TextField(page.Field{Form: form.Name, Name: "kubernetes", Label: "Kubernetes API from", Value: fields.Get("kubernetes"), Placeholder: "everywhere", Hint: "For kubectl. Networks such as 203.0.113.0/24, with commas, or “nobody”. Empty: from everywhere."}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.TextField(page.Field{Form: form.Name, Name: "kubernetes", Label: "Kubernetes API sources", Value: fields.Get("kubernetes"), Placeholder: "everywhere", Hint: "For kubectl. Comma-separated CIDRs such as 203.0.113.0/24, or “nobody”. Default: everywhere."}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.TextField(page.Field{Form: form.Name, Name: "talos", Label: "Talos’ API from the manager and", Value: fields.Get("talos"), Placeholder: "nobody", Hint: "For talosctl. Networks with commas, or “everywhere”. Empty: from nobody else."}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.TextField(page.Field{Form: form.Name, Name: "talos", Label: "Talos API sources", Value: fields.Get("talos"), Placeholder: "nobody", Hint: "For talosctl. Comma-separated CIDRs, or “everywhere”. The manager is always allowed."}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -69,12 +71,12 @@ func firewallFormPage(form page.ActionForm, fields url.Values, offers []portOffe
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.TextAreaField(page.Field{Form: form.Name, Name: "ports", Label: "Own ports", Value: fields.Get("ports"), Hint: "One on each line, such as “443”, “53/udp”, “mail: tcp 25,587” or “db: tcp 5432 from 203.0.113.0/24”. They are open on workers; for other nodes add “on controlplanes” or “on all”."}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.TextAreaField(page.Field{Form: form.Name, Name: "ports", Label: "Custom rules", Value: fields.Get("ports"), Hint: "One per line, such as “443”, “53/udp”, “mail: tcp 25,587” or “db: tcp 5432 from 203.0.113.0/24”. Rules apply to workers, unless you add “on controlplanes” or “on all”."}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 			if len(offers) > 0 {
-				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 3, "<fieldset class=\"field\"><legend>Add own ports</legend> ")
+				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 3, "<fieldset class=\"field\"><legend>Suggested rules</legend> ")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -144,7 +146,7 @@ func firewallFormPage(form page.ActionForm, fields url.Values, offers []portOffe
 					}()
 				}
 				ctx = templ.InitializeContext(ctx)
-				templ_7745c5c3_Err = page.TextField(page.Field{Form: form.Name, Name: "manager", Label: "The manager connects from", Value: fields.Get("manager"), Placeholder: "measured", Hint: "The networks of all its replicas, or “everywhere”. Empty: the address that the nodes see."}).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.TextField(page.Field{Form: form.Name, Name: "manager", Label: "Manager CIDRs", Value: fields.Get("manager"), Placeholder: "measured", Hint: "The CIDRs of all its replicas, or “everywhere”. Default: the address that the nodes see."}).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -152,7 +154,7 @@ func firewallFormPage(form page.ActionForm, fields url.Values, offers []portOffe
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = page.SelectField(page.Field{Form: form.Name, Name: "cni", Label: "CNI to come", Value: fields.Get("cni"), Options: cniOptions(), Hint: "Its ports are open before it runs. The one that runs is always let in."}).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.SelectField(page.Field{Form: form.Name, Name: "cni", Label: "Planned CNI", Value: fields.Get("cni"), Options: cniOptions(), Hint: "Opens its ports in advance. The running CNI is always allowed."}).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -160,7 +162,7 @@ func firewallFormPage(form page.ActionForm, fields url.Values, offers []portOffe
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = page.CheckField(page.Field{Form: form.Name, Name: "talosOnly", Label: "Leave the providers’ firewalls alone", Value: fields.Get("talosOnly"), Hint: "Only Talos’ rules filter, not the firewalls of Robot and the Cloud."}).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.CheckField(page.Field{Form: form.Name, Name: "talosOnly", Label: "Do not manage provider firewalls", Value: fields.Get("talosOnly"), Hint: "Uses only the Talos firewall, not the Robot and Cloud firewalls."}).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -283,7 +285,7 @@ func firewallPreviewPage(form page.ActionForm, p firewallPreview, fields url.Val
 				}
 			}
 			for _, s := range p.closed() {
-				templ_7745c5c3_Err = warningBox("No longer open: "+s.Name+", "+s.Ports+".").Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = warningBox("Will be closed: "+s.Name+", "+s.Ports+".").Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -402,11 +404,11 @@ func firewallOffPage(form page.ActionForm) templ.Component {
 				}()
 			}
 			ctx = templ.InitializeContext(ctx)
-			templ_7745c5c3_Err = warningBox("Then etcd, the kubelets and Talos’ API answer everybody, protected only by certificates. NodePorts and the ports of pods are open to all.").Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = warningBox("This exposes etcd, the kubelets and the Talos API, protected only by certificates. NodePorts and host ports become public.").Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 23, " <p class=\"hint\">The settings are kept, so you can switch it on again.</p>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 23, " <p class=\"hint\">The rules are kept, so you can enable the firewall again.</p>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}

@@ -43,7 +43,7 @@ func describeServiceChange(s client.FirewallService, before []client.FirewallSer
 		return ""
 	}
 	if i := slices.IndexFunc(before, func(old client.FirewallService) bool { return isSameService(s, old) }); i >= 0 {
-		return "Until now from " + before[i].From + ", on " + before[i].On
+		return "Previously from " + before[i].From + ", on " + before[i].On
 	}
 	return "New"
 }
@@ -73,10 +73,10 @@ func (s *Site) loadFirewallPreviewPage(r *http.Request, c fleet.Cluster) (page.V
 	}
 
 	form := firewallActionForm(c, preview.Saved.On)
-	form.Summary = "One node tries the rules first, then the others get them. No node reboots."
-	form.Button, form.Hint = "Switch on the firewall", "Nothing is saved yet."
+	form.Summary = "The rules are tested on one node, then applied to the rest. No node reboots."
+	form.Button, form.Hint = "Enable firewall", "Nothing is saved yet."
 	if preview.Saved.On {
-		form.Button = "Change the firewall"
+		form.Button = "Update firewall"
 	}
 	query := r.URL.Query() // it names the stored form
 	query.Set("edit", "true")
@@ -119,5 +119,5 @@ func firewallOnCommand(c fleet.Cluster, saved, s client.FirewallSettings) page.C
 
 	s.On = true
 	body, _ := json.Marshal(s) // never fails
-	return page.Command{Label: "Set its firewall", CLI: strings.Join(words, " "), API: "PUT /api/v1/clusters/" + c.Name + "/firewall " + string(body)}
+	return page.Command{Label: "Configure its firewall", CLI: strings.Join(words, " "), API: "PUT /api/v1/clusters/" + c.Name + "/firewall " + string(body)}
 }

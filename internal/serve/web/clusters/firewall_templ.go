@@ -5,8 +5,10 @@ package clusters
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import "github.com/a-h/templ"
-import templruntime "github.com/a-h/templ/runtime"
+import (
+	"github.com/a-h/templ"
+	templruntime "github.com/a-h/templ/runtime"
+)
 
 import (
 	"net/url"
@@ -132,13 +134,13 @@ func firewallStateCard(d firewallState) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 3, "\"><button data-busy=\"Trying the ports…\">Try the ports</button></form>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 3, "\"><button data-busy=\"Testing ports…\">Test ports</button></form>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 		}
 		if d.On {
-			templ_7745c5c3_Err = page.LinkButton(firewallURL(d.ClusterID)+"/on", "Change…", false).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.LinkButton(firewallURL(d.ClusterID)+"/on", "Edit…", false).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -146,12 +148,12 @@ func firewallStateCard(d firewallState) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.LinkButton(firewallURL(d.ClusterID)+"/off", "Switch off…", false).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.LinkButton(firewallURL(d.ClusterID)+"/off", "Disable…", false).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 		} else {
-			templ_7745c5c3_Err = page.LinkButton(firewallURL(d.ClusterID)+"/on", "Switch on…", true).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.LinkButton(firewallURL(d.ClusterID)+"/on", "Enable…", true).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -202,7 +204,7 @@ func firewallStateCard(d firewallState) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 8, "\">Open the update</a>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 8, "\">View operation</a>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -315,7 +317,7 @@ func firewallDetails(report client.Firewall, before []client.FirewallService) te
 		}
 		ctx = templ.ClearChildren(ctx)
 		if len(report.Services) > 0 {
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 15, "<section class=\"card\" aria-labelledby=\"ports-title\"><h2 id=\"ports-title\">Who reaches which port</h2>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 15, "<section class=\"card\" aria-labelledby=\"ports-title\"><h2 id=\"ports-title\">Inbound rules</h2>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -338,12 +340,12 @@ func firewallDetails(report client.Firewall, before []client.FirewallService) te
 					return templ_7745c5c3_Err
 				}
 				if len(report.Settings.Manager) == 0 {
-					templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 18, "as the nodes see it.")
+					templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 18, "as seen by the nodes.")
 					if templ_7745c5c3_Err != nil {
 						return templ_7745c5c3_Err
 					}
 				} else {
-					templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 19, "as the settings say.")
+					templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 19, "as configured.")
 					if templ_7745c5c3_Err != nil {
 						return templ_7745c5c3_Err
 					}
@@ -418,7 +420,7 @@ func servicesTable(all, before []client.FirewallService) templ.Component {
 			templ_7745c5c3_Var12 = templ.NopComponent
 		}
 		ctx = templ.ClearChildren(ctx)
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 25, "<div class=\"scroll\"><table id=\"firewall-services\" class=\"grouped\"><thead><tr><th scope=\"col\">Service</th><th scope=\"col\">From</th><th scope=\"col\">Ports</th><th scope=\"col\">On</th></tr></thead> ")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 25, "<div class=\"scroll\"><table id=\"firewall-services\" class=\"grouped\"><thead><tr><th scope=\"col\">Service</th><th scope=\"col\">Source</th><th scope=\"col\">Ports</th><th scope=\"col\">Nodes</th></tr></thead> ")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -477,7 +479,7 @@ func servicesTable(all, before []client.FirewallService) templ.Component {
 						return templ_7745c5c3_Err
 					}
 				}
-				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 32, "</th><td data-label=\"From\" class=\"wrap\">")
+				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 32, "</th><td data-label=\"Source\" class=\"wrap\">")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -533,14 +535,14 @@ func servicesTable(all, before []client.FirewallService) templ.Component {
 						return templ_7745c5c3_Err
 					}
 				}
-				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 40, "</td><td data-label=\"On\" class=\"short\"><span>")
+				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 40, "</td><td data-label=\"Nodes\" class=\"short\"><span>")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
 				var templ_7745c5c3_Var18 string
 				templ_7745c5c3_Var18, templ_7745c5c3_Err = templ.JoinStringErrs(s.On)
 				if templ_7745c5c3_Err != nil {
-					return templ.Error{Err: templ_7745c5c3_Err, FileName: `clusters/firewall.templ`, Line: 140, Col: 53}
+					return templ.Error{Err: templ_7745c5c3_Err, FileName: `clusters/firewall.templ`, Line: 140, Col: 56}
 				}
 				_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var18))
 				if templ_7745c5c3_Err != nil {
@@ -586,7 +588,7 @@ func laggingNodesCard(groups []client.FirewallNodes) templ.Component {
 		}
 		ctx = templ.ClearChildren(ctx)
 		if len(groups) > 0 {
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 44, "<section class=\"card\" aria-labelledby=\"lagging-title\"><h2 id=\"lagging-title\">Nodes without these rules</h2>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 44, "<section class=\"card\" aria-labelledby=\"lagging-title\"><h2 id=\"lagging-title\">Out-of-sync nodes</h2>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -596,7 +598,7 @@ func laggingNodesCard(groups []client.FirewallNodes) templ.Component {
 					return templ_7745c5c3_Err
 				}
 				if g.Unfiltered {
-					templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: page.Attention, Label: "Talos filters nothing"}).Render(ctx, templ_7745c5c3_Buffer)
+					templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: page.Attention, Label: "Not enforced by Talos"}).Render(ctx, templ_7745c5c3_Buffer)
 					if templ_7745c5c3_Err != nil {
 						return templ_7745c5c3_Err
 					}
@@ -823,7 +825,7 @@ func firewallWarnings(all []client.FirewallWarning, keepOpen func(ports []string
 
 func openPortsLink(cluster string) func(ports []string) templ.Component {
 	return func(ports []string) templ.Component {
-		return page.LinkButton(page.WithQuery(firewallURL(cluster)+"/on", url.Values{"port": ports}), "Open it…", false)
+		return page.LinkButton(page.WithQuery(firewallURL(cluster)+"/on", url.Values{"port": ports}), "Open port…", false)
 	}
 }
 
@@ -849,12 +851,12 @@ func providersCard(report client.Firewall) templ.Component {
 		}
 		ctx = templ.ClearChildren(ctx)
 		if report.Settings.TalosOnly || len(report.Providers) > 0 {
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 64, "<section class=\"card\" aria-labelledby=\"providers-title\"><h2 id=\"providers-title\">The providers’ firewalls</h2>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 64, "<section class=\"card\" aria-labelledby=\"providers-title\"><h2 id=\"providers-title\">Provider firewalls</h2>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 			if report.Settings.TalosOnly {
-				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 65, "<p class=\"hint\">The settings leave them alone. Only Talos’ rules filter.</p>")
+				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 65, "<p class=\"hint\">Not managed. Only the Talos firewall filters traffic.</p>")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}

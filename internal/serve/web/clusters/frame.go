@@ -152,7 +152,7 @@ func (f frame) view(path string, body templ.Component, parts ...page.Part) page.
 	v := page.View{
 		Title: c.Name, Section: "/clusters", Crumbs: crumbs(c)[:1], Address: "/clusters/" + c.ID + path,
 		Body: func([]fleet.LogLine) templ.Component {
-			return templ.Join(head.Component, causes.Component, page.TabBar("cluster-tabs", "Of this cluster", "/clusters/"+c.ID, tabs(), path), body)
+			return templ.Join(head.Component, causes.Component, page.TabBar("cluster-tabs", "Cluster sections", "/clusters/"+c.ID, tabs(), path), body)
 		},
 		Parts: append([]page.Part{head, causes}, parts...), ReloadOn: reloadOn(), RefreshInterval: page.CauseRefreshInterval,
 	}

@@ -61,9 +61,9 @@ func (d gatesData) missingBuiltinGates() []fleet.GateCheck {
 
 func gateStatus(result *rollout.GateResult) page.Status {
 	if result.Passed {
-		return page.Status{Tone: page.Ok, Label: "Passes"}
+		return page.Status{Tone: page.Ok, Label: "Passing"}
 	}
-	return page.Status{Tone: page.Attention, Label: "Does not pass"}
+	return page.Status{Tone: page.Attention, Label: "Failing"}
 }
 
 // SetGate adds or replaces a gate.
@@ -75,7 +75,7 @@ func (s *Site) SetGate(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadSettingsPage, err)
 	}
-	return s.RedirectDone(w, r, settingsURL(g.ClusterID), "Roll-outs wait until "+g.Description())
+	return s.RedirectDone(w, r, settingsURL(g.ClusterID), "Rollouts wait until "+g.Description())
 }
 
 func readGate(r *http.Request) (fleet.Gate, error) {
@@ -91,5 +91,5 @@ func (s *Site) RemoveGate(w http.ResponseWriter, r *http.Request) error {
 	if err := s.Manager.RemoveGate(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), name); err != nil {
 		return s.RejectForm(w, r, s.LoadSettingsPage, err)
 	}
-	return s.RedirectDone(w, r, settingsURL(r.PathValue("ref")), "Roll-outs do not wait for "+name+" any more")
+	return s.RedirectDone(w, r, settingsURL(r.PathValue("ref")), "Removed gate "+name)
 }

@@ -5,8 +5,10 @@ package clusters
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import "github.com/a-h/templ"
-import templruntime "github.com/a-h/templ/runtime"
+import (
+	"github.com/a-h/templ"
+	templruntime "github.com/a-h/templ/runtime"
+)
 
 import (
 	"strconv"
@@ -40,12 +42,12 @@ func apiStatus(h fleet.ClusterHealth) templ.Component {
 		ctx = templ.ClearChildren(ctx)
 		switch {
 		case !h.API.Known():
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 1, "<span class=\"none\">Not asked yet</span>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 1, "<span class=\"none\">Not checked yet</span>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 		case !h.API.OK:
-			templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: page.Broken, Label: "No answer"}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: page.Broken, Label: "Unreachable"}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -58,7 +60,7 @@ func apiStatus(h fleet.ClusterHealth) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		case h.Endpoint.Known() && !h.Endpoint.OK:
-			templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: page.Attention, Label: "Not at its endpoint"}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: page.Attention, Label: "Endpoint unreachable"}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -71,7 +73,7 @@ func apiStatus(h fleet.ClusterHealth) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		default:
-			templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: page.Ok, Label: "Answers"}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: page.Ok, Label: "Reachable"}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -103,12 +105,12 @@ func recordedEtcdStatus(h fleet.ClusterHealth) templ.Component {
 		}
 		ctx = templ.ClearChildren(ctx)
 		if !h.Etcd.Known() {
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 4, "<span class=\"none\">Not asked yet</span>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 4, "<span class=\"none\">Not checked yet</span>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 		} else if isEtcdStale(h) {
-			templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: page.Attention, Label: "Not known"}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: page.Attention, Label: "Unknown"}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -135,20 +137,20 @@ func recordedEtcdStatus(h fleet.ClusterHealth) templ.Component {
 					return templ_7745c5c3_Err
 				}
 			} else if h.Leader() != "" {
-				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 7, "<small>")
+				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 7, "<small>Leader: ")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
 				var templ_7745c5c3_Var3 string
 				templ_7745c5c3_Var3, templ_7745c5c3_Err = templ.JoinStringErrs(h.Leader())
 				if templ_7745c5c3_Err != nil {
-					return templ.Error{Err: templ_7745c5c3_Err, FileName: `clusters/health.templ`, Line: 39, Col: 22}
+					return templ.Error{Err: templ_7745c5c3_Err, FileName: `clusters/health.templ`, Line: 39, Col: 30}
 				}
 				_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var3))
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 8, " leads</small>")
+				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 8, "</small>")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -207,10 +209,10 @@ func healthDuration(status fleet.HealthStatus) templ.Component {
 // quorumStatus returns a status with the number of running etcd members.
 func quorumStatus(h fleet.ClusterHealth) page.Status {
 	running, voters := h.CountVoters()
-	members := strconv.Itoa(running) + " of " + strconv.Itoa(voters) + " run"
+	members := strconv.Itoa(running) + " of " + strconv.Itoa(voters) + " running"
 	switch {
 	case !h.Etcd.OK && h.Leader() != "":
-		return page.Status{Tone: page.Broken, Label: "Takes no writes", Detail: ""}
+		return page.Status{Tone: page.Broken, Label: "Read-only", Detail: ""}
 	case !h.Etcd.OK:
 		return page.Status{Tone: page.Broken, Label: "No quorum, " + members, Detail: ""}
 	case running < voters:
@@ -284,7 +286,7 @@ func recordedMemberStatus(m fleet.EtcdMember) page.Status {
 	case !m.Running:
 		return page.Status{Tone: page.Broken, Label: name + ", down", Detail: ""}
 	case m.Leader:
-		return page.Status{Tone: page.Ok, Label: name + ", leads", Detail: ""}
+		return page.Status{Tone: page.Ok, Label: name + ", leader", Detail: ""}
 	}
 	return page.Status{Tone: page.Ok, Label: name, Detail: ""}
 }

@@ -24,6 +24,6 @@ func (s *Site) LoadHistoryPage(r *http.Request) (page.View, error) {
 	v := f.view("/history", card, page.Part{ID: "cluster-history", Key: page.HashKey(entries), Component: card})
 	v.ReloadOn = reloadOn("events")
 	name := f.Cluster.Name
-	v.Commands = []page.Command{{Label: "List its past faults", CLI: "cluster health " + name + " --since 24h", API: "GET /api/v1/clusters/" + name + "/troubles?since=TIME"}}
+	v.Commands = []page.Command{{Label: "List its past problems", CLI: "cluster health " + name + " --since 24h", API: "GET /api/v1/clusters/" + name + "/troubles?since=TIME"}}
 	return v, nil
 }

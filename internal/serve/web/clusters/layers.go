@@ -76,7 +76,7 @@ func (s *Site) loadDrafts(ctx context.Context, c fleet.Cluster, config string) (
 func newDraftRow(draft patches.Draft) draftRow {
 	row := draftRow{Title: fleet.Capitalize(draft.Title), Note: "It has no effect until you publish it", Href: page.LayerURL(draft.LayerRef, "", nil)}
 	if draft.Stale {
-		row.Note = "Its base changed: save it again before you publish it"
+		row.Note = "Its base changed: save it again before publishing"
 	}
 	return row
 }

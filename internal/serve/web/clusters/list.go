@@ -76,7 +76,7 @@ func clusterSheet(rows []records.ClusterRow) page.Sheet {
 	out := page.Sheet{Name: "clusters", Columns: []string{"name", "endpoint", "state", "detail", "control planes", "ready control planes", "workers", "ready workers", "sites", "talos", "kubernetes", "created"}}
 	for _, row := range rows {
 		out.Rows = append(out.Rows, []string{
-			row.Name, row.Endpoint, row.Status.Label, row.Status.Detail, strconv.Itoa(row.ControlPlanes), strconv.Itoa(row.ReadyControlPlanes),
+			row.Name, row.Endpoint, row.Status.Word, row.Status.Detail, strconv.Itoa(row.ControlPlanes), strconv.Itoa(row.ReadyControlPlanes),
 			strconv.Itoa(row.Workers), strconv.Itoa(row.ReadyWorkers), strings.Join(row.Sites, " "), row.Talos, row.Kubernetes, row.Created.UTC().Format(time.RFC3339),
 		})
 	}

@@ -5,8 +5,10 @@ package clusters
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import "github.com/a-h/templ"
-import templruntime "github.com/a-h/templ/runtime"
+import (
+	"github.com/a-h/templ"
+	templruntime "github.com/a-h/templ/runtime"
+)
 
 import (
 	"strings"
@@ -70,7 +72,7 @@ func listPage(d listData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 4, "\">Take over a running cluster…</a></p>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 4, "\">Adopt cluster…</a></p>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -117,7 +119,7 @@ func clustersTable(rows []records.ClusterRow) templ.Component {
 					}()
 				}
 				ctx = templ.InitializeContext(ctx)
-				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 6, "<p>A cluster has a name and an endpoint: the address of its Kubernetes API. Create it, assign servers, install Talos on them.</p>")
+				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 6, "<p>A cluster needs a name and a Kubernetes API endpoint. Create it, assign servers, then install Talos on them.</p>")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -132,7 +134,7 @@ func clustersTable(rows []records.ClusterRow) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		} else {
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 7, "<div class=\"scroll\"><table><thead><tr><th scope=\"col\">Name</th><th scope=\"col\">State</th><th scope=\"col\" class=\"number\">Control planes</th><th scope=\"col\" class=\"number\">Workers</th><th scope=\"col\">Sites</th><th scope=\"col\">Talos</th><th scope=\"col\">Kubernetes</th></tr></thead> <tbody>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 7, "<div class=\"scroll\"><table><thead><tr><th scope=\"col\">Name</th><th scope=\"col\">State</th><th scope=\"col\" class=\"number\">Control planes</th><th scope=\"col\" class=\"number\">Workers</th><th scope=\"col\">Locations</th><th scope=\"col\">Talos</th><th scope=\"col\">Kubernetes</th></tr></thead> <tbody>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -223,7 +225,7 @@ func clustersTable(rows []records.ClusterRow) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 15, "</td><td data-label=\"Sites\">")
+				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 15, "</td><td data-label=\"Locations\">")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -341,15 +343,15 @@ func createForm(d listData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.TextField(page.Field{Form: "cluster", Name: "endpoint", Label: "Endpoint", Value: d.SuggestedEndpoint, Placeholder: "https://api.example.com:6443", Hint: "Of the Kubernetes API: a load balancer, a DNS name, or the first control plane."}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.TextField(page.Field{Form: "cluster", Name: "endpoint", Label: "Endpoint", Value: d.SuggestedEndpoint, Placeholder: "https://api.example.com:6443", Hint: "The Kubernetes API: a load balancer, a DNS name, or the first control plane."}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = versionField(page.Field{Form: "cluster", Name: "talos", Label: "Talos", Placeholder: d.DefaultTalos, Hint: "Empty: " + d.DefaultTalos + ". " + versionsHint(d.Versions)}, d.Versions.Talos).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = versionField(page.Field{Form: "cluster", Name: "talos", Label: "Talos", Placeholder: d.DefaultTalos, Hint: "Default: " + d.DefaultTalos + ". " + versionsHint(d.Versions)}, d.Versions.Talos).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = versionField(page.Field{Form: "cluster", Name: "kubernetes", Label: "Kubernetes", Placeholder: d.Versions.Kubernetes[0], Hint: "Empty: the default of the Talos version."}, d.Versions.Kubernetes).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = versionField(page.Field{Form: "cluster", Name: "kubernetes", Label: "Kubernetes", Placeholder: d.Versions.Kubernetes[0], Hint: "The default depends on the Talos version."}, d.Versions.Kubernetes).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -369,11 +371,11 @@ func createForm(d listData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.SelectField(page.Field{Form: "cluster", Name: "schematic", Label: "Schematic", Options: d.Schematics, Hint: "Extensions and kernel arguments of the image."}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.SelectField(page.Field{Form: "cluster", Name: "schematic", Label: "Schematic", Options: d.Schematics, Hint: "The image’s extensions and kernel arguments."}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.SelectField(page.Field{Form: "cluster", Name: "vswitch", Label: "vSwitch", Options: d.VSwitches, Hint: "Private network of dedicated servers."}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.SelectField(page.Field{Form: "cluster", Name: "vswitch", Label: "vSwitch", Options: d.VSwitches, Hint: "Private network for dedicated servers."}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -381,11 +383,11 @@ func createForm(d listData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.SelectField(page.Field{Form: "cluster", Name: "disks", Label: "What installs may overwrite without asking", Value: string(fleet.CleanOnly), Options: records.DiskPolicyOptions()}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.SelectField(page.Field{Form: "cluster", Name: "disks", Label: "Disk overwrite policy", Value: string(fleet.CleanOnly), Options: records.DiskPolicyOptions()}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 25, "</div></details> <details class=\"more\"><summary>Use the secrets of an existing cluster</summary><div class=\"stack\">")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 25, "</div></details> <details class=\"more\"><summary>Import existing secrets</summary><div class=\"stack\">")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -393,7 +395,7 @@ func createForm(d listData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 26, "<p class=\"hint\">With these secrets the firewall stays off. Switch it on after you have taken over the nodes.</p></div></details><p class=\"hint\">This changes no server yet.</p><button class=\"primary\">Create the cluster</button></form>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 26, "<p class=\"hint\">With imported secrets, the firewall stays disabled. Enable it after you adopt the nodes.</p></div></details><p class=\"hint\">No server is changed yet.</p><button class=\"primary\">Create cluster</button></form>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}

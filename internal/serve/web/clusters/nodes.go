@@ -88,7 +88,7 @@ func filterByLevel(nodes []nodeState, levels ...condition.Level) (matches []node
 func countStates(nodes []nodeState) page.Shares {
 	var states page.Shares
 	for _, n := range nodes {
-		states.Add(page.Share{Tone: n.Level, Label: n.Word, Count: n.count})
+		states.Add(page.Share{Tone: n.Level, Label: condition.Label(n.Word), Count: n.count})
 	}
 	return states.Sorted()
 }
@@ -111,7 +111,7 @@ func drawSites(nodes []nodeState, total int) (squares []page.SquareGroup, bars [
 		group := page.SquareGroup{Name: title}
 		for _, n := range bySite[site] {
 			group.Squares = append(group.Squares, page.Square{
-				Href: "/servers/" + n.ID, Title: n.Hostname() + ": " + n.Word, Tone: n.Level, ControlPlane: n.Assignment.Role == fleet.ControlPlane,
+				Href: "/servers/" + n.ID, Title: n.Hostname() + ": " + condition.Label(n.Word), Tone: n.Level, ControlPlane: n.Assignment.Role == fleet.ControlPlane,
 			})
 		}
 		squares = append(squares, group)
@@ -152,7 +152,7 @@ func (l nodeLine) name() string { return cmp.Or(l.Hostname, l.Name) }
 
 func (l nodeLine) role() string {
 	if l.LeadsEtcd {
-		return page.RoleTitle(l.Role) + ", leads etcd"
+		return page.RoleTitle(l.Role) + ", etcd leader"
 	}
 	return page.RoleTitle(l.Role)
 }

@@ -80,7 +80,7 @@ func (s *Site) loadNodeSheet(r *http.Request, f frame) (page.Sheet, error) {
 		filter = store.ServerFilter{IDs: []string{f.nodes[0].Sample.ID}, IncludeMissing: true, WithoutFacts: true}
 	}
 	nodes, err := s.Store.Servers(r.Context(), filter)
-	sheet := page.Sheet{Name: f.Cluster.Name + "-servers", Columns: []string{"name", "node", "state", "role", "location", "address", "private address", "product"}}
+	sheet := page.Sheet{Name: f.Cluster.Name + "-servers", Title: "nodes", Columns: []string{"name", "node", "state", "role", "location", "address", "private address", "product"}}
 	for _, n := range nodes {
 		sheet.Rows = append(sheet.Rows, []string{
 			n.Name, n.Hostname(), f.status.ServerCondition(n).Word, string(n.Assignment.Role), n.Location, n.Address(), n.Assignment.PrivateIP, n.Product,

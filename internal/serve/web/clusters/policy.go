@@ -57,7 +57,7 @@ func (s *Site) loadPolicyStatus(r *http.Request, c fleet.Cluster, p fleet.Policy
 
 	status, err := policy.LoadStatus(ctx, s.Operations, c, p)
 	if err != nil && page.IsStream(r) {
-		status.Summary = "The next step is not known now: " + err.Error()
+		status.Summary = "Cannot determine the next step: " + err.Error()
 	}
 	status.Summary, _, _ = strings.Cut(status.Summary, " To continue:") // the card has a button instead of the command
 	status.At = time.Time{}                                             // it may be now, which would change the part's key on every load
@@ -69,11 +69,11 @@ func describePolicy(p fleet.Policy, now time.Time) string {
 	subject := page.OptionName(channelOptions(), string(p.Channel))
 	switch {
 	case p.Apply && p.Upgrades():
-		subject += " and saved settings"
+		subject += " and config changes"
 	case p.Apply:
-		subject = "Saved settings, no upgrades"
+		subject = "Config changes, no upgrades"
 	case p.Channel == fleet.NoChannel:
-		return "Off. Talos is upgraded only when you start an upgrade."
+		return "Disabled. Talos is upgraded only when you start an upgrade."
 	case p.Channel == fleet.PinnedChannel:
 		return "Pinned. The cluster stays at its Talos version."
 	}
@@ -88,19 +88,19 @@ func describePolicy(p fleet.Policy, now time.Time) string {
 		text += ", next on " + next.From.Format("2 January")
 	}
 	if p.Approve && p.Apply {
-		text += ". It asks first"
+		text += ". Requires confirmation"
 	} else if p.Approve {
-		text += ". It asks before each version"
+		text += ". Each version requires confirmation"
 	}
 	return text + "."
 }
 
 func channelOptions() []page.Option {
 	return []page.Option{
-		{Value: string(fleet.NoChannel), Name: "Off"},
+		{Value: string(fleet.NoChannel), Name: "Disabled"},
 		{Value: string(fleet.PatchChannel), Name: "Patch releases"},
 		{Value: string(fleet.MinorChannel), Name: "Patch and minor releases"},
-		{Value: string(fleet.PinnedChannel), Name: "Pinned: it stays at its version"},
+		{Value: string(fleet.PinnedChannel), Name: "Pinned to the current version"},
 	}
 }
 
@@ -132,7 +132,7 @@ func readPolicy(r *http.Request) (client.Policy, error) {
 		settings.Windows = append(settings.Windows, w.policyWindows()...)
 	}
 	if p := (fleet.Policy{Channel: fleet.Channel(settings.Channel)}); settings.Windows == nil && (p.Upgrades() || settings.Apply) {
-		return settings, fleet.Errorf(fleet.Invalid, "the policy has no maintenance window").WithHint("tick at least one day")
+		return settings, fleet.Errorf(fleet.Invalid, "the policy has no maintenance window").WithHint("select at least one day")
 	}
 	return settings, nil
 }

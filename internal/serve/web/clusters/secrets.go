@@ -32,7 +32,7 @@ func (s *Site) ReplaceSecrets(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadAccessPage, err)
 	}
-	return s.RedirectDone(w, r, "/clusters/"+c.ID+"/access", "Replaced the secrets of "+c.Name+": its installs use them from now on")
+	return s.RedirectDone(w, r, "/clusters/"+c.ID+"/access", "Replaced the secrets of "+c.Name+": new installs use them")
 }
 
 func (s *Site) readSecretsBundle(r *http.Request) ([]byte, error) {
@@ -41,7 +41,7 @@ func (s *Site) readSecretsBundle(r *http.Request) ([]byte, error) {
 		return nil, err
 	}
 	if text == nil {
-		return nil, fleet.Errorf(fleet.Invalid, "no secrets were given").WithHint("choose a file, or paste its contents")
+		return nil, fleet.Errorf(fleet.Invalid, "no secrets were provided").WithHint("choose a file, or paste its contents")
 	}
 	return s.Manager.ExtractSecrets(text)
 }
@@ -51,7 +51,7 @@ func (s *Site) readSecretsBundle(r *http.Request) ([]byte, error) {
 func readUpload(r *http.Request) ([]byte, error) {
 	if strings.HasPrefix(r.Header.Get("Content-Type"), "multipart/form-data") {
 		if err := r.ParseMultipartForm(page.MaxFormBytes); err != nil {
-			return nil, fleet.Errorf(fleet.Invalid, "read the form: %w", err).WithHint("a secrets bundle has some 10 kB, a machine config not much more")
+			return nil, fleet.Errorf(fleet.Invalid, "read the form: %w", err).WithHint("a secrets bundle or machine config is only about 10 kB")
 		}
 	}
 
@@ -68,7 +68,7 @@ func readUpload(r *http.Request) ([]byte, error) {
 			return nil, fleet.Errorf(fleet.Invalid, "read the file: %w", err)
 		}
 		if len(uploaded) > 0 && len(strings.TrimSpace(string(text))) > 0 {
-			return nil, fleet.Errorf(fleet.Invalid, "secrets were pasted, and a file was chosen too").WithHint("give one of them")
+			return nil, fleet.Errorf(fleet.Invalid, "both pasted secrets and a file were provided").WithHint("provide only one")
 		}
 		text = append(text, uploaded...)
 	}

@@ -185,7 +185,7 @@ func (s *Site) ChangeCluster(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadSettingsPage, err)
 	}
-	return s.RedirectDone(w, r, settingsURL(c.ID), "Saved "+c.Name+". Its nodes do not change until you apply the settings, or upgrade them for a schematic")
+	return s.RedirectDone(w, r, settingsURL(c.ID), "Saved "+c.Name+". Nodes change only when you apply the machine config, or upgrade them for a new schematic")
 }
 
 func settingsURL(ref string) string { return "/clusters/" + url.PathEscape(ref) + "/settings" }
@@ -196,12 +196,12 @@ func settingsCommands(c fleet.Cluster) []page.Command {
 		{Label: "Change its Talos version", CLI: "cluster update " + name + " --talos-version " + talos + " --dry-run", API: "PATCH " + path + ` {"talosVersion": "` + talos + `"}`},
 		{Label: "Check its patches for a Talos version", CLI: "cluster lint " + name + " --talos-version " + talos, API: "GET " + path + "/lint?talosVersion=" + talos},
 		{Label: "Set its private network", CLI: "cluster update " + name + " --private-network 10.0.0.0/16 --private-mtu 1400 --dry-run", API: "PATCH " + path + ` {"privateNetwork": "10.0.0.0/16", "privateMTU": 1400}`},
-		{Label: "Set what installs may overwrite without asking", CLI: "cluster update " + name + " --disk-policy wipe-ours", API: "PATCH " + path + ` {"diskPolicy": "wipe-ours"}`},
+		{Label: "Set its disk overwrite policy", CLI: "cluster update " + name + " --disk-policy wipe-ours", API: "PATCH " + path + ` {"diskPolicy": "wipe-ours"}`},
 		{Label: "Show its policy", CLI: "cluster policy " + name, API: "GET " + path + "/policy"},
 		{Label: "List its gates", CLI: "gate list " + name, API: "GET " + path + "/gates"},
 		{Label: "Test its gates", CLI: "gate test " + name, API: "POST " + path + "/gates/test"},
-		{Label: "Make roll-outs wait until all nodes are Ready", CLI: "gate set " + name + " nodes", API: "PUT " + path + "/gates/nodes {}"},
+		{Label: "Make rollouts wait until all nodes are Ready", CLI: "gate set " + name + " nodes", API: "PUT " + path + "/gates/nodes {}"},
 		{Label: "List the drafts of all layers", CLI: "layer drafts", API: "GET /api/v1/drafts"},
-		{Label: "Show the members of its etcd", CLI: "etcd status " + name, API: "GET " + path + "/etcd"},
+		{Label: "Show its etcd members", CLI: "etcd status " + name, API: "GET " + path + "/etcd"},
 	}
 }

@@ -5,8 +5,10 @@ package clusters
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import "github.com/a-h/templ"
-import templruntime "github.com/a-h/templ/runtime"
+import (
+	"github.com/a-h/templ"
+	templruntime "github.com/a-h/templ/runtime"
+)
 
 import (
 	"github.com/talos-manager/talos-manager/client"
@@ -170,7 +172,7 @@ func previewCard(p changePreview) templ.Component {
 			templ_7745c5c3_Var3 = templ.NopComponent
 		}
 		ctx = templ.ClearChildren(ctx)
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 8, "<section class=\"card\" aria-labelledby=\"plan-title\" id=\"cluster-plan\"><h2 id=\"plan-title\">What it would change</h2>")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 8, "<section class=\"card\" aria-labelledby=\"plan-title\" id=\"cluster-plan\"><h2 id=\"plan-title\">Preview</h2>")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -353,7 +355,7 @@ func endpointCard(d settingsData) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = page.CopyInline(d.Cluster.Cloud.Balancer.Endpoint, "address of the load balancer").Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.CopyInline(d.Cluster.Cloud.Balancer.Endpoint, "load balancer address").Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -390,7 +392,7 @@ func endpointCard(d settingsData) templ.Component {
 				}
 				return nil
 			})
-			templ_7745c5c3_Err = page.FactRow("Its targets").Render(templ.WithChildren(ctx, templ_7745c5c3_Var10), templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.FactRow("Targets").Render(templ.WithChildren(ctx, templ_7745c5c3_Var10), templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -519,7 +521,7 @@ func networkCard(d settingsData) templ.Component {
 				}()
 			}
 			ctx = templ.InitializeContext(ctx)
-			templ_7745c5c3_Err = page.SelectField(page.Field{Form: "network", Name: "vswitch", Label: "vSwitch of its dedicated servers", Value: d.value("vswitch", d.Cluster.VSwitchID), Options: d.VSwitches, Hint: "Patches can use its VLAN as ${vlan}. To move a server into it, open the page of the server."}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.SelectField(page.Field{Form: "network", Name: "vswitch", Label: "vSwitch for dedicated servers", Value: d.value("vswitch", d.Cluster.VSwitchID), Options: d.VSwitches, Hint: "Patches can use its VLAN as ${vlan}. Attach a server from the server’s page."}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -575,14 +577,14 @@ func versionsCard(d settingsData) templ.Component {
 			}
 			ctx = templ.InitializeContext(ctx)
 			if d.VersionsLocked != "" {
-				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 22, "<p class=\"hint\">You cannot change Talos or Kubernetes until the cluster runs: ")
+				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 22, "<p class=\"hint\">You cannot change the versions until the cluster is running: ")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
 				var templ_7745c5c3_Var19 string
 				templ_7745c5c3_Var19, templ_7745c5c3_Err = templ.JoinStringErrs(d.VersionsLocked)
 				if templ_7745c5c3_Err != nil {
-					return templ.Error{Err: templ_7745c5c3_Err, FileName: `clusters/settings.templ`, Line: 112, Col: 99}
+					return templ.Error{Err: templ_7745c5c3_Err, FileName: `clusters/settings.templ`, Line: 112, Col: 98}
 				}
 				_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var19))
 				if templ_7745c5c3_Err != nil {
@@ -594,7 +596,7 @@ func versionsCard(d settingsData) templ.Component {
 				}
 			} else {
 				if !d.Cluster.BootstrappedAt.IsZero() {
-					templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 24, "<p class=\"hint\">New nodes get this Talos and this schematic. Running nodes keep their versions until you upgrade them.</p>")
+					templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 24, "<p class=\"hint\">New nodes use this Talos version and schematic. Running nodes keep theirs until you upgrade them.</p>")
 					if templ_7745c5c3_Err != nil {
 						return templ_7745c5c3_Err
 					}
@@ -620,7 +622,7 @@ func versionsCard(d settingsData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.SelectField(page.Field{Form: "versions", Name: "schematic", Label: "Schematic", Value: d.value("schematic", d.Cluster.SchematicID), Options: d.Schematics, Hint: "Official extensions and kernel arguments of the image."}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.SelectField(page.Field{Form: "versions", Name: "schematic", Label: "Schematic", Value: d.value("schematic", d.Cluster.SchematicID), Options: d.Schematics, Hint: "The image’s official extensions and kernel arguments."}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -629,14 +631,14 @@ func versionsCard(d settingsData) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			if install := page.FindAction(d.Actions, verb.InstallClusterExtension.Command()); install.Href != "" {
-				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 29, "<p class=\"hint\">Your own extensions need no schematic: <a href=\"")
+				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 29, "<p class=\"hint\">Custom extensions need no schematic: <a href=\"")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
 				var templ_7745c5c3_Var20 templ.SafeURL
 				templ_7745c5c3_Var20, templ_7745c5c3_Err = templ.JoinURLErrs(templ.SafeURL(install.Href))
 				if templ_7745c5c3_Err != nil {
-					return templ.Error{Err: templ_7745c5c3_Err, FileName: `clusters/settings.templ`, Line: 122, Col: 95}
+					return templ.Error{Err: templ_7745c5c3_Err, FileName: `clusters/settings.templ`, Line: 122, Col: 93}
 				}
 				_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var20))
 				if templ_7745c5c3_Err != nil {
@@ -649,7 +651,7 @@ func versionsCard(d settingsData) templ.Component {
 				var templ_7745c5c3_Var21 string
 				templ_7745c5c3_Var21, templ_7745c5c3_Err = templ.JoinStringErrs(install.Label)
 				if templ_7745c5c3_Err != nil {
-					return templ.Error{Err: templ_7745c5c3_Err, FileName: `clusters/settings.templ`, Line: 122, Col: 113}
+					return templ.Error{Err: templ_7745c5c3_Err, FileName: `clusters/settings.templ`, Line: 122, Col: 111}
 				}
 				_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var21))
 				if templ_7745c5c3_Err != nil {
@@ -708,7 +710,7 @@ func defaultsCard(d settingsData) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			if d.ManagerURL == "" {
-				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 33, "The manager has no public address, so it sends each new node its machine config.")
+				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 33, "The manager has no public URL, so it pushes the machine config to each new node.")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -726,12 +728,12 @@ func defaultsCard(d settingsData) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 35, "/config</span>. If that address is private, the manager sends it to servers without a private network. ")
+				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 35, "/config</span>. If that URL is private, the manager pushes the config to servers without a private network. ")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
 				if page.MayAnywhere(ctx, "check-address") {
-					templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 36, "<a href=\"/settings\">Test the address</a>")
+					templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 36, "<a href=\"/settings\">Test URL</a>")
 					if templ_7745c5c3_Err != nil {
 						return templ_7745c5c3_Err
 					}
@@ -741,7 +743,7 @@ func defaultsCard(d settingsData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.SelectField(page.Field{Form: "defaults", Name: "config", Label: "Config", Value: d.value("config", d.Cluster.ConfigID), Options: d.Configs, Hint: "For servers without a config of their own."}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.SelectField(page.Field{Form: "defaults", Name: "config", Label: "Config", Value: d.value("config", d.Cluster.ConfigID), Options: d.Configs, Hint: "For servers without their own config."}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -749,7 +751,7 @@ func defaultsCard(d settingsData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.SelectField(page.Field{Form: "defaults", Name: "disks", Label: "What installs may overwrite without asking", Value: d.diskPolicy(), Options: records.DiskPolicyOptions(), Hint: "For all other disks the install asks you. A server can have its own policy."}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.SelectField(page.Field{Form: "defaults", Name: "disks", Label: "Disk overwrite policy", Value: d.diskPolicy(), Options: records.DiskPolicyOptions(), Hint: "Overwriting any other disk needs confirmation. Servers can override this."}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -763,7 +765,7 @@ func defaultsCard(d settingsData) templ.Component {
 			}
 			return nil
 		})
-		templ_7745c5c3_Err = changeForm(d, "defaults", "Defaults for its servers").Render(templ.WithChildren(ctx, templ_7745c5c3_Var23), templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = changeForm(d, "defaults", "Server defaults").Render(templ.WithChildren(ctx, templ_7745c5c3_Var23), templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -884,11 +886,11 @@ func changeForm(d settingsData, form, title string) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.TextField(page.Field{Form: form, Name: "why", Label: "Why", Hint: "Optional. The history shows it."}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.TextField(page.Field{Form: form, Name: "why", Label: "Reason", Hint: "Optional. Shown in the history."}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 48, "<div class=\"row\"><button data-busy=\"Checking every server’s config…\">Save</button> <button formmethod=\"get\" formaction=\"")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 48, "<div class=\"row\"><button data-busy=\"Validating configs…\">Save</button> <button formmethod=\"get\" formaction=\"")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -901,7 +903,7 @@ func changeForm(d settingsData, form, title string) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 49, "\" name=\"plan\" value=\"yes\">Show what would change</button></div>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 49, "\" name=\"plan\" value=\"yes\">Preview changes</button></div>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -949,9 +951,9 @@ func changeForm(d settingsData, form, title string) templ.Component {
 
 func versionsHint(versions manage.VersionChoices) string {
 	if versions.Problem != "" {
-		return "The image factory does not list its versions now: " + versions.Problem
+		return "Cannot list the Image Factory’s versions: " + versions.Problem
 	}
-	return "The list has the releases that the image factory builds."
+	return "Lists the releases available from the Image Factory."
 }
 
 // versionField is a text field with suggestions, because older versions can still be typed.

@@ -26,7 +26,7 @@ func (s *Site) UploadSnapshot(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadBackupsPage, err)
 	}
-	return s.RedirectDone(w, r, "/clusters/"+c.ID+"/backups", fmt.Sprintf("Kept %s, revision %d: a recovery of %s can begin with it", kept.Source, kept.Revision, c.Name))
+	return s.RedirectDone(w, r, "/clusters/"+c.ID+"/backups", fmt.Sprintf("Uploaded %s, revision %d: you can restore %s from it", kept.Source, kept.Revision, c.Name))
 }
 
 func (s *Site) importSnapshot(r *http.Request, cluster string) (kept fleet.EtcdSnapshot, err error) {
@@ -35,7 +35,7 @@ func (s *Site) importSnapshot(r *http.Request, cluster string) (kept fleet.EtcdS
 		return kept, err
 	}
 	if file == nil {
-		return kept, fleet.Errorf(fleet.Invalid, "no snapshot was given").WithHint("choose a file that talosctl etcd snapshot has written")
+		return kept, fleet.Errorf(fleet.Invalid, "no snapshot was provided").WithHint("choose a file created by talosctl etcd snapshot")
 	}
 	return s.ClusterOps.ImportSnapshot(r.Context(), access.Actor(r.Context()), cluster, file.FileName(), file)
 }

@@ -54,9 +54,9 @@ func vswitchStatus(n fleet.Server, vswitchID string) page.Status {
 	case n.Provider != fleet.HetznerRobot:
 		return page.Status{Label: "Not a dedicated server"}
 	case n.VSwitchID == vswitchID:
-		return page.Status{Tone: page.Ok, Label: "In it"}
+		return page.Status{Tone: page.Ok, Label: "Attached"}
 	case n.VSwitchID == "":
-		return page.Status{Tone: page.Attention, Label: "In none"}
+		return page.Status{Tone: page.Attention, Label: "Not attached"}
 	}
-	return page.Status{Tone: page.Attention, Label: "In another"}
+	return page.Status{Tone: page.Attention, Label: "In another vSwitch"}
 }

@@ -50,7 +50,7 @@ func (c configChange) title() string {
 	case "move":
 		return "Move patch " + c.patch
 	case "switch":
-		return "Switch patch " + c.patch + " " + c.formValue("value")
+		return switchVerb(c.formValue("value") == "off") + " patch " + c.patch
 	case "remove":
 		return "Remove patch " + c.patch
 	case "variable":
@@ -62,7 +62,7 @@ func (c configChange) title() string {
 	case "publish":
 		return "Publish the draft"
 	case "revert":
-		return "Go back to revision " + shortRevision(c.formValue("revision"))
+		return "Revert to revision " + shortRevision(c.formValue("revision"))
 	}
 	return "Change patch " + c.patch
 }
@@ -98,7 +98,7 @@ func (c configChange) toEdit() (patches.Edit, error) {
 		}, err
 	}
 
-	return nil, fleet.Errorf(fleet.Invalid, "there is no change %q of a layer", c.action)
+	return nil, fleet.Errorf(fleet.Invalid, "unknown layer action %q", c.action)
 }
 
 // fillPatch copies the editor's fields into p. An unchanged text is not copied, so that p keeps its secrets.
@@ -230,7 +230,7 @@ func (s *Site) handleSave(w http.ResponseWriter, r *http.Request, draft bool) er
 	}
 	message := "Saved: " + c.title()
 	if draft {
-		message = "Saved as a draft. It is not used until you publish it: " + c.title()
+		message = "Saved as a draft, which has no effect until you publish it: " + c.title()
 	}
 	return s.RedirectDone(w, r, to, message)
 }
@@ -241,7 +241,7 @@ func (s *Site) DiscardDraft(w http.ResponseWriter, r *http.Request) error {
 	if _, err := s.Manager.Discard(r.Context(), access.Actor(r.Context()), ref, opts); err != nil {
 		return s.RejectForm(w, r, s.LoadPatchesPage, err)
 	}
-	return s.RedirectDone(w, r, page.LayerURL(ref, "", nil), "Deleted the draft. The history keeps it")
+	return s.RedirectDone(w, r, page.LayerURL(ref, "", nil), "Deleted the draft. It remains in the history")
 }
 
 // RebaseDraft bases the draft on the current revision, after the user has reviewed the changes made since.
@@ -252,9 +252,9 @@ func (s *Site) RebaseDraft(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if l.Draft != r.PostFormValue("base") {
-		return s.RejectForm(w, r, s.LoadPatchesPage, fleet.Errorf(fleet.Conflict, "another user has changed the draft meanwhile").WithHint("look at it again"))
+		return s.RejectForm(w, r, s.LoadPatchesPage, fleet.Errorf(fleet.Conflict, "another user has changed the draft").WithHint("review it again"))
 	}
-	opts := patches.SaveOptions{Draft: true, Base: l.Revision, Reason: "made on what is in effect now"}
+	opts := patches.SaveOptions{Draft: true, Base: l.Revision, Reason: "rebased on the published revision"}
 	if _, err := s.Manager.EditLayer(ctx, access.Actor(ctx), ref, opts, func(*fleet.Contents) error { return nil }); err != nil {
 		return s.RejectForm(w, r, s.LoadPatchesPage, err)
 	}

@@ -57,7 +57,7 @@ func (s *Site) loadEditedPatch(ctx context.Context, d *configEditData, name stri
 	c := d.contents(d.IsDraft)
 	i := c.PatchIndex(name)
 	if i < 0 {
-		return fleet.Errorf(fleet.NotFound, "%s has no patch %s", d.label(), name).WithHint("it may have been renamed or removed; look at the list of patches")
+		return fleet.Errorf(fleet.NotFound, "%s has no patch %s", d.label(), name).WithHint("it may have been renamed or removed; check the patch list")
 	}
 	d.Patch = c.Patches[i]
 	unredacted, err := s.Manager.PreviewEdit(ctx, d.Ref, d.IsDraft, func(*fleet.Contents) error { return nil })
@@ -99,9 +99,9 @@ func patchCommands(d configEditData) []page.Command {
 	}
 	name := d.Patch.Name
 	return []page.Command{
-		{Label: "Show what a change would do", CLI: "patch update " + d.cliRef() + " " + name + " @FILE --dry-run", API: `POST /api/v1/plan {"layers": [{"scope": "` + string(d.Ref.Scope) + `", "owner": "` + d.Ref.Owner + `", "patches": []}]}`},
-		{Label: "Change it", CLI: "patch update " + d.cliRef() + " " + name + " @FILE", API: "PATCH " + d.apiPath("/patches/"+name) + ` {"text": "…", "why": "…"}`},
-		{Label: "Show what Talos would refuse", CLI: "", API: `POST /api/v1/lint {"text": "…", "talosVersion": "` + d.Versions[0] + `"}`},
+		{Label: "Preview a change", CLI: "patch update " + d.cliRef() + " " + name + " @FILE --dry-run", API: `POST /api/v1/plan {"layers": [{"scope": "` + string(d.Ref.Scope) + `", "owner": "` + d.Ref.Owner + `", "patches": []}]}`},
+		{Label: "Update it", CLI: "patch update " + d.cliRef() + " " + name + " @FILE", API: "PATCH " + d.apiPath("/patches/"+name) + ` {"text": "…", "why": "…"}`},
+		{Label: "Validate it", CLI: "", API: `POST /api/v1/lint {"text": "…", "talosVersion": "` + d.Versions[0] + `"}`},
 	}
 }
 

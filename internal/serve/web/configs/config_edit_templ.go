@@ -5,8 +5,10 @@ package configs
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import "github.com/a-h/templ"
-import templruntime "github.com/a-h/templ/runtime"
+import (
+	"github.com/a-h/templ"
+	templruntime "github.com/a-h/templ/runtime"
+)
 
 import (
 	"strconv"
@@ -110,7 +112,7 @@ func configEditPage(d configEditData) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		if d.IsDraft {
-			templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: page.Working, Label: "Of the draft", Detail: ""}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: page.Working, Label: "Draft", Detail: ""}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -173,14 +175,14 @@ func patchView(d configEditData) templ.Component {
 		}
 		ctx = templ.ClearChildren(ctx)
 		if !d.New {
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 11, "<section class=\"card\" aria-label=\"Text of the patch\"><p class=\"hint\">For: ")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 11, "<section class=\"card\" aria-label=\"Patch text\"><p class=\"hint\">Applies to: ")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 			var templ_7745c5c3_Var7 string
 			templ_7745c5c3_Var7, templ_7745c5c3_Err = templ.JoinStringErrs(describePatchScope(d.Patch))
 			if templ_7745c5c3_Err != nil {
-				return templ.Error{Err: templ_7745c5c3_Err, FileName: `configs/config_edit.templ`, Line: 41, Col: 53}
+				return templ.Error{Err: templ_7745c5c3_Err, FileName: `configs/config_edit.templ`, Line: 41, Col: 60}
 			}
 			_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var7))
 			if templ_7745c5c3_Err != nil {
@@ -285,11 +287,11 @@ func patchForm(d configEditData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = page.TextField(page.Field{Form: "patch", Name: "why", Label: "Reason", Placeholder: "for the history"}).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.TextField(page.Field{Form: "patch", Name: "why", Label: "Reason", Placeholder: "shown in the history"}).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 21, "<div class=\"row\"><button class=\"primary\" data-busy=\"Trying it on every server…\">Show what changes</button>")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 21, "<div class=\"row\"><button class=\"primary\" data-busy=\"Validating configs…\">Preview changes</button>")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -310,7 +312,7 @@ func patchForm(d configEditData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 23, "\">Save as a draft</button> <a class=\"button\" href=\"")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 23, "\">Save as draft</button> <a class=\"button\" href=\"")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -323,7 +325,7 @@ func patchForm(d configEditData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 24, "\">Cancel</a></div><p class=\"hint\">The next page shows what changes on each server. Nothing is saved before that. A draft may have errors: it is not used until it is published.</p></div></div><div class=\"config-side\">")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 24, "\">Cancel</a></div><p class=\"hint\">Nothing is saved until you confirm the preview. A draft may have errors, and has no effect until it is published.</p></div></div><div class=\"config-side\">")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -365,7 +367,7 @@ func patchTextArea(d configEditData) templ.Component {
 			templ_7745c5c3_Var13 = templ.NopComponent
 		}
 		ctx = templ.ClearChildren(ctx)
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 26, "<div class=\"field wide\"><label for=\"patch-text\">Patch: YAML to merge, or a list of RFC 6902 operations</label> <textarea id=\"patch-text\" class=\"config-text\" name=\"text\" rows=\"22\" wrap=\"off\" spellcheck=\"false\" autocomplete=\"off\" autocapitalize=\"off\" required aria-describedby=\"patch-text-hint\" data-editor=\"")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 26, "<div class=\"field wide\"><label for=\"patch-text\">Patch (strategic merge YAML or RFC 6902)</label> <textarea id=\"patch-text\" class=\"config-text\" name=\"text\" rows=\"22\" wrap=\"off\" spellcheck=\"false\" autocomplete=\"off\" autocapitalize=\"off\" required aria-describedby=\"patch-text-hint\" data-editor=\"")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -477,9 +479,9 @@ func patchTextArea(d configEditData) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		var templ_7745c5c3_Var21 string
-		templ_7745c5c3_Var21, templ_7745c5c3_Err = templ.JoinStringErrs("For Talos " + strings.Join(d.Versions, " and ") + ". ${name} stands for a variable.")
+		templ_7745c5c3_Var21, templ_7745c5c3_Err = templ.JoinStringErrs("Validated for config version " + strings.Join(d.Versions, " and ") + ". Use ${name} for a variable.")
 		if templ_7745c5c3_Err != nil {
-			return templ.Error{Err: templ_7745c5c3_Err, FileName: `configs/config_edit.templ`, Line: 104, Col: 126}
+			return templ.Error{Err: templ_7745c5c3_Err, FileName: `configs/config_edit.templ`, Line: 104, Col: 142}
 		}
 		_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var21))
 		if templ_7745c5c3_Err != nil {
@@ -490,9 +492,9 @@ func patchTextArea(d configEditData) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		var templ_7745c5c3_Var22 string
-		templ_7745c5c3_Var22, templ_7745c5c3_Err = templ.JoinStringErrs(" Ctrl-Space completes a word. Hover over a field to read about it. Ctrl-S shows what changes. Escape, then Tab, leaves the editor.")
+		templ_7745c5c3_Var22, templ_7745c5c3_Err = templ.JoinStringErrs(" Ctrl-Space autocompletes. Hover over a field for its documentation. Ctrl-S previews changes. Escape, then Tab, leaves the editor.")
 		if templ_7745c5c3_Err != nil {
-			return templ.Error{Err: templ_7745c5c3_Err, FileName: `configs/config_edit.templ`, Line: 104, Col: 295}
+			return templ.Error{Err: templ_7745c5c3_Err, FileName: `configs/config_edit.templ`, Line: 104, Col: 311}
 		}
 		_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var22))
 		if templ_7745c5c3_Err != nil {
@@ -503,12 +505,12 @@ func patchTextArea(d configEditData) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		if !d.New {
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 39, "<div><button type=\"button\" class=\"quiet\" data-beside aria-pressed=\"false\" hidden>Compare with the saved text</button></div>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 39, "<div><button type=\"button\" class=\"quiet\" data-beside aria-pressed=\"false\" hidden>Compare with saved</button></div>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 		}
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 40, "<div class=\"config-problems\" id=\"patch-problems\" role=\"region\" aria-live=\"polite\" aria-label=\"What Talos would refuse\"></div></div>")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 40, "<div class=\"config-problems\" id=\"patch-problems\" role=\"region\" aria-live=\"polite\" aria-label=\"Validation errors\"></div></div>")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -537,7 +539,7 @@ func patchScopeFields(d configEditData) templ.Component {
 			templ_7745c5c3_Var23 = templ.NopComponent
 		}
 		ctx = templ.ClearChildren(ctx)
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 41, "<fieldset class=\"card\"><legend class=\"visually-hidden\">Name and limits</legend>")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 41, "<fieldset class=\"card\"><legend class=\"visually-hidden\">Name and scope</legend>")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -546,16 +548,16 @@ func patchScopeFields(d configEditData) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		if d.Ref.Scope != fleet.ScopeRole {
-			templ_7745c5c3_Err = page.SelectField(page.Field{Form: "patch", Name: "role", Label: "For role", Value: string(d.Patch.Role), Options: []page.Option{{Value: "", Name: "Both"}, {Value: string(fleet.ControlPlane), Name: "Control planes"}, {Value: string(fleet.Worker), Name: "Workers"}}}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.SelectField(page.Field{Form: "patch", Name: "role", Label: "Role", Value: string(d.Patch.Role), Options: []page.Option{{Value: "", Name: "Both"}, {Value: string(fleet.ControlPlane), Name: "Control planes"}, {Value: string(fleet.Worker), Name: "Workers"}}}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 		}
-		templ_7745c5c3_Err = page.SelectField(page.Field{Form: "patch", Name: "architecture", Label: "For architecture", Value: string(d.Patch.Architecture), Options: []page.Option{{Value: "", Name: "Both"}, {Value: string(fleet.AMD64), Name: "amd64"}, {Value: string(fleet.ARM64), Name: "arm64"}}}).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.SelectField(page.Field{Form: "patch", Name: "architecture", Label: "Architecture", Value: string(d.Patch.Architecture), Options: []page.Option{{Value: "", Name: "Both"}, {Value: string(fleet.AMD64), Name: "amd64"}, {Value: string(fleet.ARM64), Name: "arm64"}}}).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = page.SelectField(page.Field{Form: "patch", Name: "provider", Label: "For servers of", Value: string(d.Patch.Provider), Options: []page.Option{{Value: "", Name: "All"}, {Value: string(fleet.HetznerRobot), Name: "Dedicated"}, {Value: string(fleet.HetznerCloud), Name: "Cloud"}, {Value: string(fleet.Manual), Name: "Added by hand"}}}).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.SelectField(page.Field{Form: "patch", Name: "provider", Label: "Provider", Value: string(d.Patch.Provider), Options: []page.Option{{Value: "", Name: "All"}, {Value: string(fleet.HetznerRobot), Name: "Dedicated"}, {Value: string(fleet.HetznerCloud), Name: "Cloud"}, {Value: string(fleet.Manual), Name: "Added manually"}}}).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -569,7 +571,7 @@ func patchScopeFields(d configEditData) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		}
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 44, "> <span>Switched off <small>Saved, but not used.</small></span></label></fieldset>")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 44, "> <span>Disabled <small>Saved, but has no effect.</small></span></label></fieldset>")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -604,7 +606,7 @@ func exampleVariables(d configEditData) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		if d.Server == "" {
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 46, "<p class=\"hint\">No server uses this yet. The patch is tested on example servers.</p>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 46, "<p class=\"hint\">No server uses this yet. The patch is validated against sample servers.</p>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -614,9 +616,9 @@ func exampleVariables(d configEditData) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			var templ_7745c5c3_Var25 string
-			templ_7745c5c3_Var25, templ_7745c5c3_Err = templ.JoinStringErrs("Values of " + d.Server + ". ")
+			templ_7745c5c3_Var25, templ_7745c5c3_Err = templ.JoinStringErrs("Values for " + d.Server + ". ")
 			if templ_7745c5c3_Err != nil {
-				return templ.Error{Err: templ_7745c5c3_Err, FileName: `configs/config_edit.templ`, Line: 139, Col: 36}
+				return templ.Error{Err: templ_7745c5c3_Err, FileName: `configs/config_edit.templ`, Line: 139, Col: 37}
 			}
 			_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var25))
 			if templ_7745c5c3_Err != nil {
@@ -635,7 +637,7 @@ func exampleVariables(d configEditData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 49, "\">Another server</a></p><dl>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 49, "\">Change server</a></p><dl>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -717,13 +719,13 @@ func secretsNotice(d configEditData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 56, "<span>You see the patch with its secrets. The events say so.</span></p>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 56, "<span>Secrets are shown. This was recorded as an event.</span></p>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 		}
 		if d.Redacted && !page.MayPost(ctx, d.pageURL("/secrets")) {
-			templ_7745c5c3_Err = page.AskHint("[secret] hides a secret that you cannot see. "+page.WhomToAsk(ctx, "show-secrets", d.pageURL(""))).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.AskHint("[secret] marks a redacted value that you cannot view. "+page.WhomToAsk(ctx, "show-secrets", d.pageURL(""))).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -769,15 +771,15 @@ func secretsNotice(d configEditData) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			var templ_7745c5c3_Var32 string
-			templ_7745c5c3_Var32, templ_7745c5c3_Err = templ.JoinStringErrs("[secret] hides a secret. If you change the text, show the secrets first: a changed text must have them.")
+			templ_7745c5c3_Var32, templ_7745c5c3_Err = templ.JoinStringErrs("[secret] marks a redacted value. Show the secrets before you edit: the new text must include them.")
 			if templ_7745c5c3_Err != nil {
-				return templ.Error{Err: templ_7745c5c3_Err, FileName: `configs/config_edit.templ`, Line: 173, Col: 114}
+				return templ.Error{Err: templ_7745c5c3_Err, FileName: `configs/config_edit.templ`, Line: 173, Col: 109}
 			}
 			_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var32))
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 62, "</p><div><button>Show the secrets</button></div></div></form>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 62, "</p><div><button>Show secrets</button></div></div></form>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -814,7 +816,7 @@ func errorExcerpt(lines []excerptLine) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			for _, l := range lines {
-				var templ_7745c5c3_Var34 = []any{templ.KV("here", l.IsError)}
+				templ_7745c5c3_Var34 := []any{templ.KV("here", l.IsError)}
 				templ_7745c5c3_Err = templ.RenderCSSItems(ctx, templ_7745c5c3_Buffer, templ_7745c5c3_Var34...)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err

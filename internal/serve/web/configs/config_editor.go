@@ -64,16 +64,16 @@ func newFieldInfo(i client.FieldInfo) *fieldInfo {
 		out.Notes = append(out.Notes, "Required.")
 	}
 	if i.Since != "" {
-		out.Notes = append(out.Notes, "Known since Talos "+i.Since+".")
+		out.Notes = append(out.Notes, "Available since Talos "+i.Since+".")
 	}
 	if i.Until != "" {
-		out.Notes = append(out.Notes, "Known until Talos "+i.Until+".")
+		out.Notes = append(out.Notes, "Available until Talos "+i.Until+".")
 	}
 	if i.Deprecated != "" {
 		out.Notes = append(out.Notes, "Deprecated since Talos "+i.Deprecated+".")
 	}
 	if i.Instead != "" {
-		out.Notes = append(out.Notes, "Instead: "+i.Instead)
+		out.Notes = append(out.Notes, "Replacement: "+i.Instead)
 	}
 	for line := range strings.SplitSeq(i.Description, "\n") {
 		if line = strings.TrimSpace(line); line != "" {
@@ -97,7 +97,7 @@ func (s *Site) parseCursor(r *http.Request) (cursorPosition, error) {
 	p.column, columnErr = strconv.Atoi(r.PostFormValue("column"))
 	lines := strings.Split(p.text, "\n")
 	if err != nil || columnErr != nil || p.line < 1 || p.line > len(lines) {
-		return p, fleet.Errorf(fleet.Invalid, "line %q, column %q: the text has no such place", r.PostFormValue("line"), r.PostFormValue("column"))
+		return p, fleet.Errorf(fleet.Invalid, "line %q, column %q: no such position in the text", r.PostFormValue("line"), r.PostFormValue("column"))
 	}
 	line := []rune(lines[p.line-1])
 	p.before = string(line[:max(0, min(p.column-1, len(line)))])

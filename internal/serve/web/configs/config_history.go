@@ -45,8 +45,8 @@ func (s *Site) LoadHistoryPage(r *http.Request) (page.View, error) {
 	v := h.newView(
 		"", configHistoryPage(d),
 		page.Command{Label: "List the revisions", CLI: "layer revisions " + layer, API: "GET " + h.apiPath("/revisions")},
-		page.Command{Label: "Compare two", CLI: "layer diff " + layer + " FROM TO", API: "GET " + h.apiPath("/diff")},
-		page.Command{Label: "Go back to one", CLI: "layer revert " + layer + " REVISION --reason '…'", API: "POST " + h.apiPath("/revert") + ` {"revision": "…", "why": "…"}`},
+		page.Command{Label: "Compare two revisions", CLI: "layer diff " + layer + " FROM TO", API: "GET " + h.apiPath("/diff")},
+		page.Command{Label: "Revert to a revision", CLI: "layer revert " + layer + " REVISION --reason '…'", API: "POST " + h.apiPath("/revert") + ` {"revision": "…", "why": "…"}`},
 	)
 	v.Sheet = func() (page.Sheet, error) {
 		out := page.Sheet{Name: "revisions", Columns: []string{"saved", "what", "by", "reason", "revision"}}
@@ -80,11 +80,11 @@ func pairWithPredecessors(l fleet.Layer, all []store.LayerRevision) []savedRevis
 func saveVerbLabel(verb string) string {
 	switch verb {
 	case store.VerbDraft:
-		return "Saved as a draft"
+		return "Saved as draft"
 	case store.VerbPublish:
 		return "Draft published"
 	case store.VerbRevert:
-		return "Went back"
+		return "Reverted"
 	case store.VerbDiscard:
 		return "Draft deleted"
 	}
@@ -128,7 +128,7 @@ func layerDiffAPIPath(h layerInfo, from, to string) string {
 func revisionLabel(revision string) string {
 	switch revision {
 	case patches.RevisionCurrent:
-		return "What is used now"
+		return "the published revision"
 	case patches.RevisionDraft:
 		return "the draft"
 	}
@@ -138,14 +138,14 @@ func revisionLabel(revision string) string {
 func patchDiffTitle(p client.PatchDiff) string {
 	switch diff.Op(p.Op) {
 	case diff.Added:
-		return "Patch " + p.Name + " added, at " + p.To
+		return "Patch " + p.Name + " added at " + p.To
 	case diff.Removed:
 		return "Patch " + p.Name + " removed, was at " + p.From
 	case diff.Moved:
-		return "Patch " + p.Name + " moved, from " + p.From + " to " + p.To
+		return "Patch " + p.Name + " moved from " + p.From + " to " + p.To
 	}
 	if p.From != p.To {
-		return "Patch " + p.Name + " changed, from " + p.From + " to " + p.To
+		return "Patch " + p.Name + " changed from " + p.From + " to " + p.To
 	}
 	return "Patch " + p.Name + " changed"
 }
@@ -165,7 +165,7 @@ func patchDiffLines(p client.PatchDiff) []records.DiffLine {
 	omitted := 0
 	flushOmitted := func() {
 		if omitted > 0 {
-			out = append(out, records.DiffLine{Class: "note", Text: "… " + fleet.FormatCount(omitted, "line") + " the same"})
+			out = append(out, records.DiffLine{Class: "note", Text: "… " + fleet.FormatCount(omitted, "line") + " unchanged"})
 		}
 		omitted = 0
 	}

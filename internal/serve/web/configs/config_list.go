@@ -105,7 +105,7 @@ func (row configRow) summary() string {
 		all = append(all, strconv.Itoa(n)+" patches")
 	}
 	if row.DisabledPatches > 0 {
-		all = append(all, strconv.Itoa(row.DisabledPatches)+" switched off")
+		all = append(all, strconv.Itoa(row.DisabledPatches)+" disabled")
 	}
 	if row.Variables > 0 {
 		all = append(all, fleet.FormatCount(row.Variables, "variable"))
@@ -133,5 +133,5 @@ func (s *Site) CreateConfig(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadConfigsPage, err)
 	}
-	return s.RedirectDone(w, r, "/configs/"+c.ID, "Created "+c.Name+". Add patches, then choose it for a cluster or for servers")
+	return s.RedirectDone(w, r, "/configs/"+c.ID, "Created "+c.Name+". Add patches, then assign it to a cluster or servers")
 }

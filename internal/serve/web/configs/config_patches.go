@@ -21,7 +21,7 @@ func (s *Site) LoadPatchesPage(r *http.Request) (page.View, error) {
 		page.Command{Label: "Show it", CLI: "layer show " + layer, API: "GET " + h.apiPath("")},
 		page.Command{Label: "Add a patch", CLI: "patch add " + layer + " NAME @FILE --dry-run", API: "POST " + h.apiPath("/patches") + ` {"patch": {"name": "NAME", "text": "…"}, "why": "…"}`},
 		page.Command{Label: "Move a patch", CLI: "patch move " + layer + " NAME 0", API: "PATCH " + h.apiPath("/patches/NAME") + ` {"place": 0}`},
-		page.Command{Label: "Switch a patch off", CLI: "patch disable " + layer + " NAME", API: "PATCH " + h.apiPath("/patches/NAME") + ` {"off": true}`},
+		page.Command{Label: "Disable a patch", CLI: "patch disable " + layer + " NAME", API: "PATCH " + h.apiPath("/patches/NAME") + ` {"off": true}`},
 		page.Command{Label: "Remove a patch", CLI: "patch remove " + layer + " NAME", API: "POST " + h.apiPath("/patches/NAME/remove") + ` {"why": "…"}`},
 		page.Command{Label: "Publish the draft", CLI: "layer publish " + layer, API: "POST " + h.apiPath("/publish") + ` {"why": "…"}`},
 	)
@@ -66,7 +66,7 @@ func patchExcerpt(text string) string {
 	const maxLines = 6
 	lines := strings.Split(strings.TrimRight(text, "\n"), "\n")
 	if len(lines) > maxLines {
-		return strings.Join(lines[:maxLines-1], "\n") + "\n… " + fleet.FormatCount(len(lines)-maxLines+1, "line") + " more"
+		return strings.Join(lines[:maxLines-1], "\n") + "\n… " + fleet.FormatCount(len(lines)-maxLines+1, "more line")
 	}
 	return strings.Join(lines, "\n")
 }
@@ -77,7 +77,7 @@ func patchNames(all []fleet.Patch) []string {
 
 func textOrNone(text string) string {
 	if text == "" {
-		return "it has none"
+		return "none"
 	}
 	return text
 }

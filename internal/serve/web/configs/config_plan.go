@@ -46,7 +46,7 @@ func (s *Site) SubmitChange(w http.ResponseWriter, r *http.Request) error {
 func (s *Site) LoadPlanPage(r *http.Request) (page.View, error) {
 	ctx := r.Context()
 	if !page.IsPreview(r) {
-		return page.View{}, page.RedirectError{To: page.LayerURL(requestedLayer(r), "", nil), Message: "This plan is gone: the change is saved, or the plan is older than a day."}
+		return page.View{}, page.RedirectError{To: page.LayerURL(requestedLayer(r), "", nil), Message: "This plan has expired: the change was saved, or the plan is more than a day old."}
 	}
 	c, err := s.parseChange(r)
 	if err != nil {
@@ -97,7 +97,7 @@ func (s *Site) LoadPlanPage(r *http.Request) (page.View, error) {
 	return d.newView(
 		c.title(), configPlanPage(d),
 		page.Command{Label: "Plan it", CLI: "", API: `POST /api/v1/plan {"layers": [{"scope": "` + string(d.Ref.Scope) + `", "owner": "` + d.Ref.Owner + `", "patches": []}]}`},
-		page.Command{Label: "Compare it with what the nodes run", CLI: "plan --running", API: `POST /api/v1/plan {"running": true, "layers": [{"scope": "` + string(d.Ref.Scope) + `", "owner": "` + d.Ref.Owner + `", "patches": []}]}`},
+		page.Command{Label: "Compare with the running configs", CLI: "plan --running", API: `POST /api/v1/plan {"running": true, "layers": [{"scope": "` + string(d.Ref.Scope) + `", "owner": "` + d.Ref.Owner + `", "patches": []}]}`},
 	), nil
 }
 
@@ -152,7 +152,7 @@ const runningConfigTimeout = 30 * time.Second
 func (s *Site) runningConfigFetcher(deadline time.Time) patches.RunningConfigFunc {
 	return func(ctx context.Context, v fleet.Server) ([]byte, error) {
 		if time.Now().After(deadline) {
-			return nil, fleet.Errorf(fleet.Unavailable, "after %s there was no time left to ask it", page.FormatDuration(runningConfigTimeout)).WithHint("talos-manager plan SERVER --running asks fewer of them")
+			return nil, fleet.Errorf(fleet.Unavailable, "timed out after %s, before this node was queried", page.FormatDuration(runningConfigTimeout)).WithHint("query fewer nodes: talos-manager plan SERVER --running")
 		}
 		return s.Operations.RunningConfig(ctx, v)
 	}
@@ -181,9 +181,9 @@ func (d configPlanData) describeNodeResponses() string {
 		unreachable += len(g.Servers)
 	}
 	if unreachable == 0 {
-		return fleet.FormatCount(d.nodeCount(), "node") + " answered."
+		return fleet.FormatCount(d.nodeCount(), "node") + " responded."
 	}
-	return strconv.Itoa(d.nodeCount()-unreachable) + " of " + fleet.FormatCount(d.nodeCount(), "node") + " answered. The others are compared with their last saved config."
+	return strconv.Itoa(d.nodeCount()-unreachable) + " of " + fleet.FormatCount(d.nodeCount(), "node") + " responded. The rest are compared with their last saved config."
 }
 
 // changedCount counts the servers whose configs change.
@@ -205,13 +205,13 @@ func (d configPlanData) planWithoutBroken() patches.Plan {
 func (d configPlanData) summary() string {
 	switch n := d.changedCount(); {
 	case d.ServerCount == 0:
-		return "No server uses it yet. Talos accepts it on example servers."
+		return "No server uses it yet. It is valid for sample servers."
 	case n == 0:
-		return "The machine config of no server changes."
+		return "No machine config changes."
 	case d.Plan.RebootCount() > 0:
-		return "The machine configs of " + fleet.FormatCount(n, "server") + " change; " + fleet.FormatCount(d.Plan.RebootCount(), "node") + " will reboot when you apply it."
+		return "This changes the machine config of " + fleet.FormatCount(n, "server") + "; " + fleet.FormatCount(d.Plan.RebootCount(), "node") + " will reboot when you apply it."
 	default:
-		return "The machine configs of " + fleet.FormatCount(n, "server") + " change; no node will reboot when you apply it."
+		return "This changes the machine config of " + fleet.FormatCount(n, "server") + "; no node will reboot when you apply it."
 	}
 }
 
@@ -220,7 +220,7 @@ func (d configPlanData) submitLabel() string {
 	case d.Change.action == "publish":
 		return "Publish the draft for " + fleet.FormatCount(d.changedCount(), "server")
 	case d.Change.draft:
-		return "Save the draft"
+		return "Save draft"
 	case d.changedCount() == 0:
 		return "Save"
 	}

@@ -47,7 +47,7 @@ func (s *Site) LoadPreviewPage(r *http.Request) (page.View, error) {
 	v := h.newView(
 		"", configPreviewPage(d),
 		page.Command{Label: "Show which patch set each line", CLI: "machine-config explain SERVER", API: "GET /api/v1/servers/" + cmp.Or(d.Server, "SERVER") + "/machine-config/explain"},
-		page.Command{Label: "Print it, with its secrets", CLI: "machine-config show SERVER --secrets", API: "GET /api/v1/servers/" + cmp.Or(d.Server, "SERVER") + "/machine-config?secrets=true"},
+		page.Command{Label: "Print it, with its secrets", CLI: "machine-config show SERVER --show-secrets", API: "GET /api/v1/servers/" + cmp.Or(d.Server, "SERVER") + "/machine-config?secrets=true"},
 	)
 
 	if d.Server != "" {

@@ -17,7 +17,7 @@ func (s *Site) LoadSettingsPage(r *http.Request) (page.View, error) {
 	v := h.newView(
 		"", configSettingsPage(h),
 		page.Command{Label: "Rename it", CLI: "config update " + h.Name + " --name NAME", API: ""},
-		page.Command{Label: "Forget it", CLI: "config delete " + h.Name, API: "DELETE /api/v1/configs/" + h.Ref.Owner},
+		page.Command{Label: "Delete it", CLI: "config delete " + h.Name, API: "DELETE /api/v1/configs/" + h.Ref.Owner},
 	)
 	return v.WithLiveParts(h.headerPart(), page.NewPart("config-forget", h, deleteConfigPanel)), nil
 }
@@ -42,7 +42,7 @@ func (s *Site) DeleteConfig(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if err := page.CheckConfirmation(r, "forget config "+c.Name, c.Name); err != nil {
+	if err := page.CheckConfirmation(r, "delete config "+c.Name, c.Name); err != nil {
 		return s.RejectForm(w, r, s.LoadSettingsPage, err)
 	}
 	if err := s.Manager.DeleteConfig(ctx, access.Actor(ctx), c.ID); err != nil {

@@ -43,7 +43,7 @@ func (s *Site) LoadVariablesPage(r *http.Request) (page.View, error) {
 		"", configVariablesPage(d),
 		page.Command{Label: "List them", CLI: "variable list " + layer, API: "GET " + h.apiPath("")},
 		page.Command{Label: "Set one", CLI: "variable set " + layer + " NAME VALUE", API: "PUT " + h.apiPath("/variables/NAME") + ` {"value": "…"}`},
-		page.Command{Label: "Take one away", CLI: "variable unset " + layer + " NAME", API: "POST " + h.apiPath("/variables/NAME/remove") + ` {"why": "…"}`},
+		page.Command{Label: "Unset one", CLI: "variable unset " + layer + " NAME", API: "POST " + h.apiPath("/variables/NAME/remove") + ` {"why": "…"}`},
 	)
 
 	if d.Server != "" {

@@ -84,15 +84,15 @@ func (s *Site) LoadModernisePage(r *http.Request) (page.View, error) {
 
 func (s *Site) moderniseView(d moderniseData) page.View {
 	v := page.View{
-		Title: "Update old patches", Section: "/configs", Crumbs: []page.Crumb{{Name: "Configs", Href: "/configs"}}, Address: d.pageURL(), ReloadOn: page.MatchTables(),
+		Title: "Migrate patches", Section: "/configs", Crumbs: []page.Crumb{{Name: "Configs", Href: "/configs"}}, Address: d.pageURL(), ReloadOn: page.MatchTables(),
 		Body: func([]fleet.LogLine) templ.Component { return modernisePage(d) },
 		Commands: []page.Command{{
-			Label: "Rewrite a file, without a manager", CLI: "config migrate FILE --talos-version " + cmp.Or(d.Version, machineconfig.NewestTalos()),
+			Label: "Migrate a local file", CLI: "config migrate FILE --talos-version " + cmp.Or(d.Version, machineconfig.NewestTalos()),
 			API: "POST /api/v1/modernise " + formatJSON(map[string]any{"text": "machine: {}", "talosVersion": cmp.Or(d.Version, machineconfig.NewestTalos())}),
 		}},
 	}
 	if d.Layer != "" {
-		v.Title, v.Crumbs = d.Patch, append(v.Crumbs, page.Crumb{Name: "Update old patches", Href: "/modernise"})
+		v.Title, v.Crumbs = d.Patch, append(v.Crumbs, page.Crumb{Name: "Migrate patches", Href: "/modernise"})
 		v.Commands = d.commands()
 		return v
 	}
@@ -144,8 +144,8 @@ func (d *moderniseData) commands() []page.Command {
 	apply := path + formatJSON(body)
 	body["dryRun"] = true
 	return []page.Command{
-		{Label: "Only look", CLI: cli + " --dry-run", API: path + formatJSON(body)},
-		{Label: "Rewrite it", CLI: cli, API: apply},
+		{Label: "Preview the migration", CLI: cli + " --dry-run", API: path + formatJSON(body)},
+		{Label: "Migrate it", CLI: cli, API: apply},
 	}
 }
 
@@ -161,7 +161,7 @@ func (s *Site) loadModerniseData(r *http.Request) (d moderniseData, err error) {
 	ctx := r.Context()
 	value := func(name string) string { return r.FormValue(name) }
 	d = moderniseData{Layer: value("layer"), Patch: value("patch"), Version: value("version"), IncludeDeprecated: value("all") == "true", IncludeServers: value("servers") == "true"}
-	if d.Versions, err = s.talosVersionOptions(ctx, page.Option{Value: "", Name: "The version of its clusters"}); err != nil {
+	if d.Versions, err = s.talosVersionOptions(ctx, page.Option{Value: "", Name: "Cluster version"}); err != nil {
 		return d, err
 	}
 	d.Schematics, err = s.SchematicOptions(ctx, page.Option{Value: "", Name: "None"})
@@ -180,9 +180,9 @@ func (s *Site) listOldPatches(ctx context.Context, d moderniseData) ([]oldPatch,
 func (p oldPatch) status() page.Status {
 	switch {
 	case p.Problem != "":
-		return page.Status{Tone: page.Attention, Label: "Cannot be read", Detail: p.Problem}
+		return page.Status{Tone: page.Attention, Label: "Invalid", Detail: p.Problem}
 	case p.Deprecated:
-		return page.Status{Tone: "", Label: "Deprecated form", Detail: "Talos " + p.Version + " still accepts it"}
+		return page.Status{Tone: "", Label: "Deprecated", Detail: "Talos " + p.Version + " still accepts it"}
 	}
 	return page.Status{Tone: page.Attention, Label: "Out of date", Detail: "Talos " + p.Version + " does not accept it"}
 }
@@ -238,7 +238,7 @@ func (s *Site) loadPastedRewrite(r *http.Request, d moderniseData) (page.View, e
 	version := cmp.Or(r.PostFormValue("version"), machineconfig.NewestTalos())
 	result, err := patches.ModerniseText(text, version, modernise.Options{Role: fleet.Role(r.PostFormValue("role")), IncludeDeprecated: r.PostFormValue("all") == "true"})
 	if err == nil && strings.TrimSpace(text) == "" {
-		err = fleet.Errorf(fleet.Invalid, "there is no text to rewrite").WithHint("paste a patch, or choose one of the list")
+		err = fleet.Errorf(fleet.Invalid, "there is no patch to migrate").WithHint("paste a patch, or choose one from the list")
 	}
 	if err != nil {
 		return page.View{}, page.RejectedFormError{Load: s.LoadModernisePage, Err: err}
@@ -269,11 +269,11 @@ func modernisedMessage(patch string, ref patches.LayerRef, result manage.Moderni
 	case !result.Saved:
 		return text + " is up to date for Talos " + result.TalosVersion
 	case draft:
-		text += ": the new one is saved as a draft"
+		text += ": the migrated patch is saved as a draft"
 	case len(result.Patches) == 0:
-		text += " is removed: the new one was empty"
+		text += " was removed: the migrated patch was empty"
 	default:
-		text += " is updated for Talos " + result.TalosVersion
+		text += " was migrated to Talos " + result.TalosVersion
 	}
 	if result.Schematic != nil {
 		text += "; added to schematic " + result.Schematic.Name
@@ -286,15 +286,15 @@ func proofStatus(rewrite *rewriteResult) page.Status {
 	p := rewrite.Result.Proof
 	switch p.Verdict {
 	case modernise.Equal:
-		return page.Status{Tone: page.Ok, Label: "Proven equal", Detail: "Nodes do the same with both."}
+		return page.Status{Tone: page.Ok, Label: "Equivalent", Detail: "Both have the same effect on nodes."}
 	case modernise.EqualOlder:
-		return page.Status{Tone: page.Ok, Label: "Proven equal", Detail: "The new one does on " + rewrite.Version + " what the old one did on Talos " + p.Against + "."}
+		return page.Status{Tone: page.Ok, Label: "Equivalent", Detail: "The new patch has the same effect on " + rewrite.Version + " as the old one on Talos " + p.Against + "."}
 	case modernise.Differs:
-		return page.Status{Tone: page.Attention, Label: "Differs", Detail: "The new one does something else in " + fleet.FormatCount(len(p.Differences), "place") + ": see below."}
+		return page.Status{Tone: page.Attention, Label: "Differs", Detail: "The new patch differs in " + fleet.FormatCount(len(p.Differences), "place") + ": see below."}
 	case modernise.Unproven:
-		return page.Status{Tone: page.Attention, Label: "Not proven", Detail: "No Talos version accepts the old one, so they cannot be compared: " + p.Problem}
+		return page.Status{Tone: page.Attention, Label: "Not verified", Detail: "No Talos version accepts the old patch, so they cannot be compared: " + p.Problem}
 	}
-	return page.Status{Tone: page.Broken, Label: "Refused", Detail: "Talos " + rewrite.Version + " refuses the new one: " + p.Problem}
+	return page.Status{Tone: page.Broken, Label: "Rejected", Detail: "Talos " + rewrite.Version + " rejects the new patch: " + p.Problem}
 }
 
 // canSave reports whether the rewrite may be saved directly, and whether it may be saved as a draft.
@@ -324,9 +324,9 @@ func textOrNothing(text string) string {
 func noteStatus(kind modernise.NoteKind) page.Status {
 	switch kind {
 	case modernise.ByHand:
-		return page.Status{Tone: page.Attention, Label: "Do this by hand", Detail: ""}
+		return page.Status{Tone: page.Attention, Label: "Manual step", Detail: ""}
 	case modernise.ToSchematic:
-		return page.Status{Tone: page.Attention, Label: "For the schematic", Detail: ""}
+		return page.Status{Tone: page.Attention, Label: "Schematic change", Detail: ""}
 	}
 	return page.Status{Tone: "", Label: "Hint", Detail: ""}
 }

@@ -74,12 +74,12 @@ func parameterHint(p recipe.Parameter) string {
 	hint := oneLine(p.Help)
 	switch p.Type {
 	case recipe.TypeList:
-		hint += " One a line."
+		hint += " One per line."
 	case recipe.TypeMap:
-		hint += " One a line, as key=value."
+		hint += " One key=value per line."
 	}
 	if value := formatFieldValue(p.Default); value != "" && p.Type != recipe.TypeBool && p.Type != recipe.TypeEnum && !strings.Contains(value, "\n") {
-		hint += " Empty: " + value + "."
+		hint += " Default: " + value + "."
 	}
 	return hint
 }

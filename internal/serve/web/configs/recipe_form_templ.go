@@ -5,8 +5,10 @@ package configs
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import "github.com/a-h/templ"
-import templruntime "github.com/a-h/templ/runtime"
+import (
+	"github.com/a-h/templ"
+	templruntime "github.com/a-h/templ/runtime"
+)
 
 import (
 	"strings"
@@ -56,7 +58,7 @@ func recipePage(d recipeData) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		if d.ChangedSincePreview {
-			templ_7745c5c3_Err = page.NoticeBox(page.Notice{Tone: page.Attention, Text: "Nothing is saved yet: the form changed after you looked. This is what it does now."}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.NoticeBox(page.Notice{Tone: page.Attention, Text: "Nothing was saved, because the form changed after the preview. Review the new preview."}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -79,7 +81,7 @@ func recipePage(d recipeData) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		} else {
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 5, "<section class=\"card\" aria-labelledby=\"recipe-parameters\"><h2 id=\"recipe-parameters\">Settings</h2>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 5, "<section class=\"card\" aria-labelledby=\"recipe-parameters\"><h2 id=\"recipe-parameters\">Parameters</h2>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -153,7 +155,7 @@ func recipeFormCard(d recipeData) templ.Component {
 			templ_7745c5c3_Var4 = templ.NopComponent
 		}
 		ctx = templ.ClearChildren(ctx)
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 9, "<section class=\"card\" aria-labelledby=\"recipe-parameters\"><div class=\"recipe-form-head\"><h2 id=\"recipe-parameters\">Settings</h2>")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 9, "<section class=\"card\" aria-labelledby=\"recipe-parameters\"><div class=\"recipe-form-head\"><h2 id=\"recipe-parameters\">Parameters</h2>")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -258,11 +260,11 @@ func recipeFormCard(d recipeData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = page.SelectField(page.Field{Form: recipeForm, Name: "layer", Label: "For", Value: d.Layer, Options: d.Layers, Hint: "The cluster, role, config or server that gets the patches."}).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.SelectField(page.Field{Form: recipeForm, Name: "layer", Label: "Layer", Value: d.Layer, Options: d.Layers, Hint: "The cluster, role, config or server that gets the patches."}).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = page.TextField(page.Field{Form: recipeForm, Name: "server", Label: "Name of the server", Hint: "Only if it is for one server."}).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.TextField(page.Field{Form: recipeForm, Name: "server", Label: "Server name", Hint: "Only for a single server."}).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -274,15 +276,15 @@ func recipeFormCard(d recipeData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = page.TextField(page.Field{Form: recipeForm, Name: "as", Label: "Name of the patch", Value: d.As, Placeholder: d.Recipe.Name, Hint: "Only to use the recipe twice in the same place."}).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.TextField(page.Field{Form: recipeForm, Name: "as", Label: "Patch name", Value: d.As, Placeholder: d.Recipe.Name, Hint: "Set it to use the recipe twice in one layer."}).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = page.SelectField(page.Field{Form: recipeForm, Name: "schematic", Label: "Schematic that gets its extensions and kernel arguments", Options: d.Schematics, Hint: "Servers get them with their next install or upgrade."}).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.SelectField(page.Field{Form: recipeForm, Name: "schematic", Label: "Schematic for extensions and kernel arguments", Options: d.Schematics, Hint: "Servers get them with their next install or upgrade."}).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = page.TextField(page.Field{Form: recipeForm, Name: "why", Label: "Reason", Hint: "For the history."}).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.TextField(page.Field{Form: recipeForm, Name: "why", Label: "Reason", Hint: "Shown in the history."}).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -296,7 +298,7 @@ func recipeFormCard(d recipeData) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		}
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 24, "> <span>Save as a draft <small>Not used until you publish it. A draft may have errors.</small></span></label></div></details><div class=\"row\"><button class=\"primary\" name=\"do\" value=\"preview\" data-busy=\"Looking…\">Show what it does</button> <span class=\"hint\">This changes nothing.</span></div></form></section>")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 24, "> <span>Save as draft <small>No effect until you publish it. A draft may have errors.</small></span></label></div></details><div class=\"row\"><button class=\"primary\" name=\"do\" value=\"preview\" data-busy=\"Rendering…\">Preview changes</button> <span class=\"hint\">Nothing is saved yet.</span></div></form></section>")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -1035,7 +1037,7 @@ func recipePreviewCard(d recipeData) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		if d.Preview == nil {
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 90, "<h2 id=\"recipe-preview-head\">What it does</h2><p class=\"hint\">Press “Show what it does” to see the patch, what it changes on each server, and if nodes reboot.</p>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 90, "<h2 id=\"recipe-preview-head\">Preview</h2><p class=\"hint\">Select “Preview changes” to see the patch, its effect on each server, and whether nodes reboot.</p>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -1103,7 +1105,7 @@ func recipePreviewCard(d recipeData) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 96, "</code> of an earlier use is removed.</p>")
+				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 96, "</code> from a previous use is removed.</p>")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -1123,12 +1125,12 @@ func recipePreviewCard(d recipeData) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			if d.Preview.Plan != nil {
-				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 99, "<h3>What it changes</h3>")
+				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 99, "<h3>Changes</h3>")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
 				if records.CountPlanServers(*d.Preview.Plan) == 0 {
-					templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 100, "<p class=\"hint\">No server uses it yet. It is tested on example servers.</p>")
+					templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 100, "<p class=\"hint\">No server uses it yet. It is validated against sample servers.</p>")
 					if templ_7745c5c3_Err != nil {
 						return templ_7745c5c3_Err
 					}
@@ -1147,7 +1149,7 @@ func recipePreviewCard(d recipeData) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			if len(d.Preview.Notes) > 0 {
-				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 103, "<h3>What is left to do</h3><ul class=\"recipe-notes\">")
+				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 103, "<h3>Next steps</h3><ul class=\"recipe-notes\">")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -1194,9 +1196,9 @@ func recipePreviewCard(d recipeData) templ.Component {
 
 func recipePreviewTitle(p *recipePreview) string {
 	if p.Layer == "" {
-		return "What it is for Talos " + p.Version
+		return "Preview for Talos " + p.Version
 	}
-	return "What it does to " + p.Layer + ", for Talos " + p.Version
+	return "Preview of " + p.Layer + ", for Talos " + p.Version
 }
 
 func patchRoleSuffix(p fleet.Patch) string {
@@ -1369,7 +1371,7 @@ func recipeApplyButton(d recipeData) templ.Component {
 		ctx = templ.ClearChildren(ctx)
 		switch {
 		case d.Preview.Layer == "":
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 121, "<p class=\"hint\">Choose above what it is for. Then you see which servers change, and can save it.</p>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 121, "<p class=\"hint\">Choose a layer above to see the affected servers and save the recipe.</p>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -1395,7 +1397,7 @@ func recipeApplyButton(d recipeData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 124, " cannot be saved: it breaks servers. Change it, or save it as a draft.</span></p>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 124, " cannot be saved: it makes machine configs invalid. Fix it, or save it as a draft.</span></p>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -1419,21 +1421,21 @@ func recipeApplyButton(d recipeData) templ.Component {
 					return templ_7745c5c3_Err
 				}
 			} else {
-				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 127, "Add it to ")
+				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 127, "Add to ")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
 				var templ_7745c5c3_Var62 string
 				templ_7745c5c3_Var62, templ_7745c5c3_Err = templ.JoinStringErrs(d.Preview.Layer)
 				if templ_7745c5c3_Err != nil {
-					return templ.Error{Err: templ_7745c5c3_Err, FileName: `configs/recipe_form.templ`, Line: 295, Col: 33}
+					return templ.Error{Err: templ_7745c5c3_Err, FileName: `configs/recipe_form.templ`, Line: 295, Col: 30}
 				}
 				_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var62))
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
 			}
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 128, "</button> <span class=\"hint\">New installs get it at once. Nodes that run get it when you apply their config.</span></div>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 128, "</button> <span class=\"hint\">New installs use it immediately. Running nodes get it when you apply their machine config.</span></div>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -1464,7 +1466,7 @@ func recipeAbout(d recipeData) templ.Component {
 			templ_7745c5c3_Var63 = templ.NopComponent
 		}
 		ctx = templ.ClearChildren(ctx)
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 129, "<section class=\"card\" aria-labelledby=\"recipe-about\"><h2 id=\"recipe-about\">What it is for</h2>")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 129, "<section class=\"card\" aria-labelledby=\"recipe-about\"><h2 id=\"recipe-about\">About</h2>")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -1582,7 +1584,7 @@ func recipeAbout(d recipeData) templ.Component {
 			}
 			return nil
 		})
-		templ_7745c5c3_Err = page.FactRow("Name in commands").Render(templ.WithChildren(ctx, templ_7745c5c3_Var69), templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.FactRow("CLI name").Render(templ.WithChildren(ctx, templ_7745c5c3_Var69), templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -1591,7 +1593,7 @@ func recipeAbout(d recipeData) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		if len(d.Recipe.Traps) > 0 {
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 137, "<h3>Risks to know</h3><ul class=\"recipe-traps\">")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 137, "<h3>Risks</h3><ul class=\"recipe-traps\">")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -1620,7 +1622,7 @@ func recipeAbout(d recipeData) templ.Component {
 			}
 		}
 		if len(d.Recipe.Conflicts) > 0 {
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 141, "<h3>Not together with</h3><ul class=\"recipe-traps\">")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 141, "<h3>Conflicts with</h3><ul class=\"recipe-traps\">")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}

@@ -21,7 +21,7 @@ func layerAPIPath(l patches.LayerRef) (path, query string) {
 
 // layerOptions returns options for the layers of configs and clusters that the viewer may write. It adds chosen if that is a different layer.
 func (s *Site) layerOptions(ctx context.Context, chosen string) ([]page.Option, error) {
-	out := []page.Option{{Value: "", Name: "Nothing yet: only show it"}}
+	out := []page.Option{{Value: "", Name: "None (preview only)"}}
 	configs, err := s.Store.Configs(ctx)
 	if err != nil {
 		return nil, err
@@ -53,7 +53,7 @@ func (s *Site) layerOptions(ctx context.Context, chosen string) ([]page.Option, 
 	if l, err := fleet.ParseLayerRef(chosen); err == nil && !known {
 		out = append(out, page.Option{Value: chosen, Name: fleet.Capitalize(records.DescribeLayer(l))})
 	}
-	return append(out, page.Option{Value: serverLayerOption, Name: "One server, by its name…"}), nil
+	return append(out, page.Option{Value: serverLayerOption, Name: "A single server…"}), nil
 }
 
 // serverLayerOption is the layer option for a server that is named in a separate field.

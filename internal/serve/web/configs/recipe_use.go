@@ -90,7 +90,7 @@ func (s *Site) loadRecipeData(r *http.Request) (d recipeData, err error) {
 	if d.Layers, err = s.layerOptions(ctx, d.Layer); err != nil {
 		return d, err
 	}
-	if d.Versions, err = s.talosVersionOptions(ctx, page.Option{Value: "", Name: "The version of its clusters"}); err != nil {
+	if d.Versions, err = s.talosVersionOptions(ctx, page.Option{Value: "", Name: "Cluster version"}); err != nil {
 		return d, err
 	}
 
@@ -208,7 +208,7 @@ func (s *Site) loadRecipePreviewPage(r *http.Request) (page.View, error) {
 	d, err := s.loadRecipeData(r)
 	d.Preview = &p
 	d.ChangedSincePreview = r.PostFormValue("do") == "apply"
-	return s.recipeView(d, page.Command{Label: "Apply it like this", CLI: recipeCLICommand(v.Name, req), API: recipeAPICall(v, req)}), err
+	return s.recipeView(d, page.Command{Label: "Apply it with these values", CLI: recipeCLICommand(v.Name, req), API: recipeAPICall(v, req)}), err
 }
 
 func (s *Site) previewRecipe(ctx context.Context, v recipe.Recipe, req recipeRequest) (p recipePreview, err error) {
@@ -248,9 +248,9 @@ func (s *Site) previewRecipe(ctx context.Context, v recipe.Recipe, req recipeReq
 func schematicAdvice(schematics []string) string {
 	switch {
 	case len(schematics) == 0:
-		return "Add this to the schematic of the servers"
+		return "Add this to the servers’ schematic"
 	case slices.Equal(schematics, []string{""}):
-		return "This needs a schematic. These servers have none"
+		return "This requires a schematic, but these servers have none"
 	}
 	return "Add this to schematic " + strings.Join(slices.DeleteFunc(slices.Clone(schematics), func(name string) bool { return name == "" }), " and ")
 }

@@ -35,7 +35,7 @@ func (s *Site) talosVersionOptions(ctx context.Context, first ...page.Option) ([
 	for _, v := range versions {
 		name := v
 		if names := used[v]; names != nil {
-			name += ", of " + fleet.JoinTruncated(names, 2)
+			name += ", used by " + fleet.JoinTruncated(names, 2)
 		}
 		out = append(out, page.Option{Value: v, Name: name})
 	}

@@ -24,6 +24,13 @@ func onOff(off bool) string {
 	return "on"
 }
 
+func switchVerb(off bool) string {
+	if off {
+		return "Disable"
+	}
+	return "Enable"
+}
+
 // switchURL names the new state, so that a second click does not switch the rule back.
 func switchURL(id string, off bool) string { return "/rules/" + id + "/" + onOff(off) }
 
@@ -40,14 +47,14 @@ func (s *Site) RuleSwitchPage(off bool) func(*http.Request) (page.View, error) {
 			return page.View{}, err
 		}
 
-		command, body := "rule "+onOff(off)+" "+v.Name, formatJSON(map[string]any{"off": off})
+		command, body := fleet.CommandLine("rule "+onOff(off), v.Name), formatJSON(map[string]any{"off": off})
 		return page.View{
-			Title: "Switch " + onOff(off) + " rule " + v.Name, Section: "/configs", Address: switchURL(v.ID, off),
+			Title: switchVerb(off) + " rule " + v.Name, Section: "/configs", Address: switchURL(v.ID, off),
 			Crumbs: []page.Crumb{{Name: "Configs", Href: "/configs"}, {Name: "Rules", Href: "/rules"}, {Name: v.Name, Href: "/rules/" + v.ID}},
 			Body:   func([]fleet.LogLine) templ.Component { return ruleSwitchPage(ruleSwitchData{v, effects}) },
 			Commands: []page.Command{
-				{Label: "See what changes", CLI: command + " --dry-run", API: "POST /api/v1/rules/" + v.Name + "/preview " + body},
-				{Label: "Switch it " + onOff(off), CLI: command, API: "PATCH /api/v1/rules/" + v.Name + " " + body},
+				{Label: "Preview the change", CLI: command + " --dry-run", API: "POST /api/v1/rules/" + v.Name + "/preview " + body},
+				{Label: switchVerb(off) + " it", CLI: command, API: "PATCH /api/v1/rules/" + v.Name + " " + body},
 			},
 		}, nil
 	}
@@ -60,6 +67,6 @@ func (s *Site) SwitchRule(off bool) page.Handler {
 		if err != nil {
 			return s.RejectForm(w, r, s.RuleSwitchPage(off), err)
 		}
-		return s.RedirectDone(w, r, "/rules", "Switched "+onOff(off)+" the rule “"+v.Name+"”. Nodes follow within a minute")
+		return s.RedirectDone(w, r, "/rules", switchVerb(off)+"d the rule “"+v.Name+"”. Nodes are updated within a minute")
 	}
 }

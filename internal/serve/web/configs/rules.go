@@ -68,7 +68,7 @@ func (s *Site) LoadRulesPage(r *http.Request) (page.View, error) {
 	if d.Rows, err = s.ruleRows(ctx, servers); err != nil {
 		return page.View{}, err
 	}
-	if d.Clusters, err = s.ClusterOptions(ctx, page.Option{Value: "", Name: "Every cluster"}); err != nil {
+	if d.Clusters, err = s.ClusterOptions(ctx, page.Option{Value: "", Name: "All clusters"}); err != nil {
 		return page.View{}, err
 	}
 	return page.View{
@@ -79,7 +79,7 @@ func (s *Site) LoadRulesPage(r *http.Request) (page.View, error) {
 		Commands: []page.Command{
 			{Label: "List the rules", CLI: "rule list", API: "GET /api/v1/rules"},
 			d.Draft.command(),
-			{Label: "Change one", CLI: "rule update NAME --label KEY=VALUE --remove KEY", API: `PATCH /api/v1/rules/NAME {"labels":{"KEY":"VALUE"}}`},
+			{Label: "Update one", CLI: "rule update NAME --label KEY=VALUE --remove KEY", API: `PATCH /api/v1/rules/NAME {"labels":{"KEY":"VALUE"}}`},
 			{Label: "Delete one", CLI: "rule delete NAME", API: "DELETE /api/v1/rules/NAME"},
 		},
 	}, nil
@@ -125,7 +125,7 @@ func (s *Site) LoadRulePage(r *http.Request) (page.View, error) {
 		}
 	}
 
-	if d.Clusters, err = s.ClusterOptions(ctx, page.Option{Value: "", Name: "Every cluster"}); err != nil {
+	if d.Clusters, err = s.ClusterOptions(ctx, page.Option{Value: "", Name: "All clusters"}); err != nil {
 		return page.View{}, err
 	}
 	return page.View{
@@ -133,7 +133,7 @@ func (s *Site) LoadRulePage(r *http.Request) (page.View, error) {
 		Body:  func([]fleet.LogLine) templ.Component { return rulePage(d) },
 		Parts: []page.Part{page.NewPart("rule-preview", d.Draft, rulePreview)}, ReloadOn: page.MatchTables("rules", "servers", "clusters"),
 		Commands: []page.Command{
-			{Label: "Change it", CLI: "rule update " + v.Name + " --label KEY=VALUE --remove KEY", API: "PATCH /api/v1/rules/" + v.Name + ` {"match":"TEXT"}`},
+			{Label: "Update it", CLI: "rule update " + v.Name + " --label KEY=VALUE --remove KEY", API: "PATCH /api/v1/rules/" + v.Name + ` {"match":"TEXT"}`},
 			{Label: "Delete it", CLI: "rule delete " + v.Name, API: "DELETE /api/v1/rules/" + v.Name},
 		},
 	}, nil
@@ -264,7 +264,7 @@ func (d *ruleDraft) command() page.Command {
 		cli += " --taint " + page.ShellQuote(t.String())
 		body["taints"] = v.Taints
 	}
-	return page.Command{Label: "Create it like this", CLI: cli, API: "POST /api/v1/rules " + formatJSON(body)}
+	return page.Command{Label: "Create this rule", CLI: cli, API: "POST /api/v1/rules " + formatJSON(body)}
 }
 
 func (s *Site) CreateRule(w http.ResponseWriter, r *http.Request) error {
@@ -308,7 +308,7 @@ func (s *Site) DeleteRule(w http.ResponseWriter, r *http.Request) error {
 	if err := s.Manager.DeleteRule(r.Context(), access.Actor(r.Context()), v.ID); err != nil {
 		return s.RejectForm(w, r, s.LoadRulePage, err)
 	}
-	return s.RedirectDone(w, r, "/rules", "Deleted the rule “"+v.Name+"”. Nodes lose what it put on them")
+	return s.RedirectDone(w, r, "/rules", "Deleted the rule “"+v.Name+"”. Its labels and taints are removed from nodes")
 }
 
 // ruleClusterOptions returns the clusters, or "every cluster", for which the viewer may make a rule.

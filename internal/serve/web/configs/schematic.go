@@ -110,7 +110,7 @@ func (s *Site) loadSchematicData(ctx context.Context, ref, version string) (d sc
 	for _, v := range use.Servers {
 		d.Servers = append(d.Servers, schematicServer{v.ID, v.Name, clusters[v.Assignment.ClusterID], v.Assignment.SchematicID != ""})
 	}
-	if d.Versions, err = s.talosVersionOptions(ctx, page.Option{Value: "", Name: "Those of the clusters that use it"}); err != nil {
+	if d.Versions, err = s.talosVersionOptions(ctx, page.Option{Value: "", Name: "Versions in use"}); err != nil {
 		return d, err
 	}
 
@@ -189,20 +189,20 @@ func (d schematicData) extraFacts() [][2]string {
 	}
 	add("Overlay", p.Overlay.Name)
 	add("Bootloader", p.Bootloader)
-	add("Enrolling of Secure Boot keys", p.SecureBoot.EnrollKeys)
+	add("Secure Boot key enrollment", p.SecureBoot.EnrollKeys)
 
 	if p.SecureBoot.WellKnownCertificates {
-		add("Secure Boot certificates", "Microsoft’s too")
+		add("Secure Boot certificates", "Include Microsoft’s")
 	}
 	if p.SectorSize > 0 {
-		add("Sector size of disk images", strconv.Itoa(int(p.SectorSize))+" bytes")
+		add("Disk image sector size", strconv.Itoa(int(p.SectorSize))+" bytes")
 	}
 
 	for _, m := range p.Meta {
 		add("META key "+strconv.Itoa(int(m.Key)), m.Value)
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.Overlay.Options)) {
-		add("Option "+name+" of the overlay", formatFieldValue(p.Overlay.Options[name]))
+		add("Overlay option "+name, formatFieldValue(p.Overlay.Options[name]))
 	}
 	return out
 }
@@ -211,11 +211,11 @@ func (d schematicData) extraFacts() [][2]string {
 func reportStatus(r client.SchematicReport) page.Status {
 	switch {
 	case len(r.Missing) > 0:
-		return page.Status{Tone: page.Broken, Label: "Lacks " + fleet.FormatCount(len(r.Missing), "thing"), Detail: "the factory cannot build images for it"}
+		return page.Status{Tone: page.Broken, Label: fleet.FormatCount(len(r.Missing), "missing item"), Detail: "the Image Factory cannot build it"}
 	case len(r.Renamed) > 0:
-		return page.Status{Tone: page.Ok, Label: "Has all", Detail: fleet.FormatCount(len(r.Renamed), "extension") + " by another name"}
+		return page.Status{Tone: page.Ok, Label: "Compatible", Detail: fleet.FormatCount(len(r.Renamed), "extension") + " renamed"}
 	}
-	return page.Status{Tone: page.Ok, Label: "Has all", Detail: ""}
+	return page.Status{Tone: page.Ok, Label: "Compatible", Detail: ""}
 }
 
 // describeMissing returns the details and alternatives for an item that a version lacks.
@@ -225,7 +225,7 @@ func describeMissing(m client.MissingPart) string {
 		text = ": " + m.Text
 	}
 	if len(m.Nearest) > 0 {
-		text += ". There is " + strings.Join(m.Nearest, ", ")
+		text += ". Closest match: " + strings.Join(m.Nearest, ", ")
 	}
 	return text
 }

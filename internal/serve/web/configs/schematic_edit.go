@@ -81,9 +81,9 @@ func (s *Site) schematicEditView(d schematicEditData) page.View {
 		},
 	}
 	if d.ID != "" {
-		v.Title, v.Address = "Change "+d.Name, d.formAction()+"/edit"
+		v.Title, v.Address = "Edit "+d.Name, d.formAction()+"/edit"
 		v.Crumbs = append(v.Crumbs, page.Crumb{Name: d.Name, Href: d.formAction()})
-		v.Commands[0] = page.Command{Label: "Change it", CLI: "schematic update " + page.ShellQuote(d.Name) + " --extension EXTENSION --remove-extension OTHER", API: "PUT /api/v1" + d.formAction() + ` {"parts":{"extensions":["EXTENSION"]}}`}
+		v.Commands[0] = page.Command{Label: "Update it", CLI: "schematic update " + page.ShellQuote(d.Name) + " --extension EXTENSION --remove-extension OTHER", API: "PUT /api/v1" + d.formAction() + ` {"parts":{"extensions":["EXTENSION"]}}`}
 	}
 	if d.AsYAML {
 		v.Address += "?as=yaml"
@@ -232,7 +232,7 @@ func (s *Site) UpdateSchematic(w http.ResponseWriter, r *http.Request) error {
 	if v, err = s.Manager.UpdateSchematic(r.Context(), access.Actor(r.Context()), v.ID, edit); err != nil {
 		return s.RejectForm(w, r, s.LoadEditSchematicPage, err)
 	}
-	return s.RedirectDone(w, r, "/schematics/"+v.ID, "Changed schematic "+v.Name+". Servers get it with their next install or upgrade")
+	return s.RedirectDone(w, r, "/schematics/"+v.ID, "Updated schematic "+v.Name+". Servers get it with their next install or upgrade")
 }
 
 // parseSchematicForm reads the form. Settings that the form does not show keep their current values.
@@ -273,11 +273,11 @@ func parseSchematicForm(form url.Values, current fleet.Customization) (manage.Sc
 }
 
 func bootloaderOptions() []page.Option {
-	return []page.Option{{Value: "", Name: "Talos chooses"}, {Value: "dual-boot", Name: "GRUB and systemd-boot"}, {Value: "sd-boot", Name: "systemd-boot"}, {Value: "grub", Name: "GRUB"}}
+	return []page.Option{{Value: "", Name: "Talos default"}, {Value: "dual-boot", Name: "GRUB and systemd-boot"}, {Value: "sd-boot", Name: "systemd-boot"}, {Value: "grub", Name: "GRUB"}}
 }
 
 func keyEnrollmentOptions() []page.Option {
-	return []page.Option{{Value: "", Name: "In virtual machines only"}, {Value: "off", Name: "Never"}, {Value: "manual", Name: "When asked at boot"}, {Value: "if-safe", Name: "If safe"}, {Value: "force", Name: "Always"}}
+	return []page.Option{{Value: "", Name: "In virtual machines only"}, {Value: "off", Name: "Never"}, {Value: "manual", Name: "Manually, at boot"}, {Value: "if-safe", Name: "If safe"}, {Value: "force", Name: "Always"}}
 }
 
 func sectorSizeOptions() []page.Option {

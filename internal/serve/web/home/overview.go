@@ -76,8 +76,8 @@ func (s *Site) Overview(r *http.Request) (page.View, error) {
 		Sheet:           func() (page.Sheet, error) { return clusterSheet(d.All), nil },
 		Commands: []page.Command{
 			{Label: "List the clusters", CLI: "cluster list", API: "GET /api/v1/clusters"},
-			{Label: "List what runs", CLI: "operation list --state active", API: "GET /api/v1/operations?state=pending,running,waiting,asking"},
-			{Label: "Check the machine configs of all servers against what the nodes run", CLI: "plan --running", API: `POST /api/v1/plan {"running": true}`},
+			{Label: "List active operations", CLI: "operation list --state active", API: "GET /api/v1/operations?state=pending,running,waiting,asking"},
+			{Label: "Check all nodes for config drift", CLI: "plan --running", API: `POST /api/v1/plan {"running": true}`},
 		},
 	}, nil
 }

@@ -32,13 +32,13 @@ func (s *Site) loadBudgetCauses(ctx context.Context, accounts []fleet.Account) (
 			if b.Remaining() > 0 {
 				continue
 			}
-			used := fmt.Sprintf("%s: all %d are used", b.Description, b.Limit.Calls)
+			used := fmt.Sprintf("%s: all %d used", b.Description, b.Limit.Calls)
 			if !b.RefilledAt.IsZero() {
-				used += ", and are back in " + fleet.FormatDuration(max(time.Until(b.RefilledAt).Round(time.Minute), time.Minute))
+				used += ", resets in " + fleet.FormatDuration(max(time.Until(b.RefilledAt).Round(time.Minute), time.Minute))
 			}
 			causes = append(causes, condition.Cause{
-				ID: "budget " + a.ID + " " + b.Group, Level: page.Working, Fact: "Account " + a.Name + " has used up a budget",
-				Meaning: used + ". Work that needs them waits, and continues by itself.",
+				ID: "budget " + a.ID + " " + b.Group, Level: page.Working, Fact: "Account " + a.Name + " has reached a rate limit",
+				Meaning: used + ". Affected operations wait, then continue automatically.",
 			})
 		}
 	}
@@ -57,8 +57,8 @@ func (s *Site) findInstallObstacles(ctx context.Context) (causes []condition.Cau
 	}{
 		{
 			store.ServerFilter{Problem: fleet.ProblemUUID, States: []fleet.State{fleet.Known, fleet.Broken}},
-			"%s has no UUID of its own", "%s have no UUID of their own",
-			"The UUID is missing, a placeholder or a duplicate. An install needs a unique one: the server's page can set it.",
+			"%s has no unique UUID", "%s have no unique UUID",
+			"The UUID is missing, a placeholder or a duplicate. Set a unique one on the server's page before you install.",
 		},
 		{
 			store.ServerFilter{Problem: fleet.ProblemDraft},
@@ -74,7 +74,7 @@ func (s *Site) findInstallObstacles(ctx context.Context) (causes []condition.Cau
 		}
 		remedy := condition.Remedy{Remedy: fleet.Command("server show", names[0]), Label: "Open " + names[0]}
 		if count > 1 {
-			remedy = condition.Remedy{Remedy: fleet.Command("server list", "", "--problem", string(kind.filter.Problem)), Label: "Show the servers"}
+			remedy = condition.Remedy{Remedy: fleet.Command("server list", "", "--problem", string(kind.filter.Problem)), Label: "View servers"}
 		}
 		causes = append(causes, condition.Cause{
 			ID: string(kind.filter.Problem), Level: page.Attention, Meaning: kind.meaning, Remedies: []condition.Remedy{remedy},

@@ -87,7 +87,7 @@ func summarizeCluster(c fleet.Cluster, groups []store.NodeGroup, status manage.F
 	for _, g := range groups {
 		cond := status.ServerCondition(g.Sample)
 		filter := records.ServerFilter{Cluster: c.ID, State: string(cond.Code)}
-		sum.Shares.Add(page.Share{Tone: cond.Level, Count: g.Count, Label: cond.Word, Href: filter.URL()})
+		sum.Shares.Add(page.Share{Tone: cond.Level, Count: g.Count, Label: condition.Label(cond.Word), Href: filter.URL()})
 
 		count := &sum.workers
 		if g.Sample.Assignment.Role == fleet.ControlPlane {
@@ -102,7 +102,7 @@ func summarizeCluster(c fleet.Cluster, groups []store.NodeGroup, status manage.F
 	sum.Shares = sum.Shares.Sorted()
 
 	cond := status.GroupedClusterCondition(c, groups)
-	sum.Status, sum.Since = page.Status{Tone: cond.Level, Label: cond.Word}, cond.Since
+	sum.Status, sum.Since = page.Status{Tone: cond.Level, Label: condition.Label(cond.Word), Word: cond.Word}, cond.Since
 	if (cond.Code == condition.NoQuorum || cond.Code == condition.NoAPI) && c.Health.API.OK { // its health lags behind its faults
 		sum.Health = ""
 	}
@@ -133,7 +133,7 @@ func nodeSquares(groups []store.NodeGroup, status manage.FleetStatus) []page.Squ
 	for _, g := range groups {
 		v, cond := g.Sample, status.ServerCondition(g.Sample)
 		squares = append(squares, page.Square{
-			Href: "/servers/" + v.ID, Title: v.Name + ": " + cond.Word, Tone: cond.Level, ControlPlane: v.Assignment.Role == fleet.ControlPlane,
+			Href: "/servers/" + v.ID, Title: v.Name + ": " + condition.Label(cond.Word), Tone: cond.Level, ControlPlane: v.Assignment.Role == fleet.ControlPlane,
 		})
 	}
 	return squares
@@ -144,9 +144,9 @@ func describeHealth(h fleet.ClusterHealth) string {
 	if !h.API.Known() {
 		return ""
 	}
-	api := "API answers"
+	api := "API reachable"
 	if !h.API.OK {
-		api = "API does not answer"
+		api = "API unreachable"
 	} else if h.Endpoint.Failing() {
 		api = "kubectl cannot connect"
 	}
@@ -196,12 +196,12 @@ func countServers(clusters []clusterSummary) (n int) {
 
 func clusterSheet(all []clusterSummary) page.Sheet {
 	sheet := page.Sheet{
-		Name:    "overview",
+		Name: "overview", Title: "clusters",
 		Columns: []string{"cluster", "state", "control_planes", "control_planes_ready", "workers", "workers_ready", "talos", "kubernetes", "servers"},
 	}
 	for _, c := range all {
 		sheet.Rows = append(sheet.Rows, []string{
-			c.Name, c.Status.Label, strconv.Itoa(c.controlPlanes.all), strconv.Itoa(c.controlPlanes.ready), strconv.Itoa(c.workers.all),
+			c.Name, c.Status.Word, strconv.Itoa(c.controlPlanes.all), strconv.Itoa(c.controlPlanes.ready), strconv.Itoa(c.workers.all),
 			strconv.Itoa(c.workers.ready), c.cluster.TalosVersion, c.cluster.KubernetesVersion, strconv.Itoa(c.Shares.Total()),
 		})
 	}

@@ -93,11 +93,11 @@ func (c *configCheck) claimBackgroundCheck() bool {
 
 func configCause(g patches.BrokenGroup) condition.Cause {
 	first := g.Servers[0]
-	advice := cmp.Or(g.Hint, "correct the patch before you install or apply settings")
+	advice := cmp.Or(g.Hint, "fix the patch before you install or apply the machine config")
 	return condition.Cause{
 		ID: "config " + first, Level: page.Attention,
-		Fact:     "No machine config can be made for " + describeServers(g.Servers, len(g.Servers)),
-		Meaning:  "The reason: " + g.Reason + ". " + fleet.Capitalize(advice) + ".",
+		Fact:     "Cannot render the machine config for " + describeServers(g.Servers, len(g.Servers)),
+		Meaning:  "Reason: " + g.Reason + ". " + fleet.Capitalize(advice) + ".",
 		Remedies: []condition.Remedy{{Remedy: fleet.Command("server show", first), Label: "Open " + first}},
 	}
 }

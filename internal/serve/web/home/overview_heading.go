@@ -61,11 +61,11 @@ func headingTitle(causes []condition.Cause, clusters, healthy, stale int) string
 	needy, affected := clusterNames(waiting), clusterNames(causes)
 	switch {
 	case len(needy) == 1:
-		return needy[0] + " needs you"
+		return needy[0] + " needs attention"
 	case len(needy) > 1:
-		return fmt.Sprintf("%d of %d clusters need you", len(needy), clusters)
+		return fmt.Sprintf("%d of %d clusters need attention", len(needy), clusters)
 	case len(waiting) > 0:
-		return fleet.FormatCount(len(waiting), "problem") + fleet.Plural(len(waiting), " needs you", " need you")
+		return fleet.FormatCount(len(waiting), "problem") + fleet.Plural(len(waiting), " needs attention", " need attention")
 	case stale > 0:
 		return "Health is unknown"
 	case len(affected) == 1:
@@ -75,9 +75,9 @@ func headingTitle(causes []condition.Cause, clusters, healthy, stale int) string
 	case clusters == 0:
 		return "Overview"
 	case healthy < clusters:
-		return "Nothing needs you"
+		return "Nothing needs attention"
 	}
-	return "All is well"
+	return "All clusters are healthy"
 }
 
 // clusterNames returns the distinct clusters of causes.

@@ -95,7 +95,7 @@ func (s *Site) search(ctx context.Context, q query) (searchData, error) {
 	d := searchData{Words: q.text}
 	if len(q.words) == 0 {
 		d.add("Go to", allowedHits(ctx, pageHits())...)
-		d.add("Do", allowedHits(ctx, taskHits())...)
+		d.add("Actions", allowedHits(ctx, taskHits())...)
 		return d, nil
 	}
 	found, err := s.findSubjects(ctx, q)
@@ -125,7 +125,7 @@ func (s *Site) search(ctx context.Context, q query) (searchData, error) {
 		d.add("Go to", pages...)
 		pages = nil
 	}
-	d.add("Do", actions...)
+	d.add("Actions", actions...)
 	d.add("Go to", pages...)
 	err = s.addOperations(ctx, &d, q, servers)
 	return d, err

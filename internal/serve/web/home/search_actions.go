@@ -108,7 +108,7 @@ func actionHits(all []page.Action, isSpelledOut func(title string) bool) (hits [
 func actionHit(a page.Action, startsAtOnce bool) hit {
 	h := hit{Icon: "do", Title: cmp.Or(a.Title, a.Label), Href: a.Href, Keywords: strings.Join(a.Keywords, " ")}
 	if startsAtOnce {
-		h.Href, h.Post, h.Detail = "", a.Href, "Starts at once"
+		h.Href, h.Post, h.Detail = "", a.Href, "Starts immediately"
 	}
 	return h
 }
@@ -119,7 +119,7 @@ func (s *Site) addCauses(ctx context.Context, d *searchData, q query, found subj
 	if err != nil {
 		return err
 	}
-	nothing := hit{Icon: "ok", Title: "Nothing needs you", Href: "/"}
+	nothing := hit{Icon: "ok", Title: "Nothing needs attention", Href: "/"}
 	isNamed := func(names ...string) bool {
 		return slices.ContainsFunc(names, func(name string) bool { return slices.Contains(q.words, strings.ToLower(name)) })
 	}
@@ -131,10 +131,10 @@ func (s *Site) addCauses(ctx context.Context, d *searchData, q query, found subj
 	} else if i := slices.IndexFunc(found.clusters, func(c fleet.Cluster) bool { return isNamed(c.Name) }); i >= 0 {
 		cluster := found.clusters[i]
 		causes = slices.DeleteFunc(causes, func(c condition.Cause) bool { return c.ClusterID != cluster.ID })
-		nothing.Title, nothing.Href = "Nothing in "+cluster.Name+" needs you", "/clusters/"+cluster.ID
+		nothing.Title, nothing.Href = "Nothing in "+cluster.Name+" needs attention", "/clusters/"+cluster.ID
 	}
 	if len(causes) == 0 {
-		d.add("Why", nothing)
+		d.add("Problems", nothing)
 	}
 
 	for _, c := range causes[:min(len(causes), maxHits)] {
@@ -142,14 +142,14 @@ func (s *Site) addCauses(ctx context.Context, d *searchData, q query, found subj
 		if c.ClusterID != "" {
 			h.Href = "/clusters/" + c.ClusterID
 		}
-		d.add("Why", h)
+		d.add("Problems", h)
 		if len(c.Remedies) == 0 || c.Remedies[0].LosesData {
 			continue
 		}
 		if a, ok := page.RemedyAction(ctx, c.Remedies[0]); ok {
 			remedy := actionHit(a, false)
 			remedy.Title, remedy.Detail = a.Label, page.JoinNonEmpty(c.Fact, c.Remedies[0].Note)
-			d.add("Do", remedy)
+			d.add("Actions", remedy)
 		}
 	}
 	return nil

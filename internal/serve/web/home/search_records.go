@@ -44,7 +44,7 @@ func (s *Site) addServers(ctx context.Context, d *searchData, text string, statu
 		group.Hits = append(group.Hits, hit{Icon: "server", Title: row.Name, Detail: detail, Href: "/servers/" + row.ID, Status: row.Status})
 	}
 	if total > len(found) {
-		group.More = page.Option{Value: records.ServerFilter{Search: text, Missing: true, Page: 1}.URL(), Name: "All " + fleet.FormatCount(total, "server") + " like this"}
+		group.More = page.Option{Value: records.ServerFilter{Search: text, Missing: true, Page: 1}.URL(), Name: "All " + fleet.FormatCount(total, "matching server")}
 	}
 	if found[0].Matches(text) {
 		d.Groups = slices.Insert(d.Groups, 0, group)
@@ -83,7 +83,7 @@ func (s *Site) addNamedRecords(ctx context.Context, d *searchData, text string) 
 	for _, n := range all {
 		switch n.Kind {
 		case "account":
-			d.add("Accounts", allowedHits(ctx, []hit{{Icon: "account", Title: n.Name, Detail: page.AccountTitle(fleet.Provider(n.Detail)), Href: "/accounts"}})...)
+			d.add("Providers", allowedHits(ctx, []hit{{Icon: "account", Title: n.Name, Detail: page.AccountTitle(fleet.Provider(n.Detail)), Href: "/accounts"}})...)
 		case "cluster":
 			d.add("Clusters", hit{Icon: "cluster", Title: n.Name, Detail: n.Detail, Href: "/clusters/" + n.ID})
 		case "config":

@@ -5,8 +5,10 @@ package home
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import "github.com/a-h/templ"
-import templruntime "github.com/a-h/templ/runtime"
+import (
+	"github.com/a-h/templ"
+	templruntime "github.com/a-h/templ/runtime"
+)
 
 import "github.com/talos-manager/talos-manager/internal/serve/web/page"
 
@@ -31,7 +33,7 @@ func searchPage(d searchData) templ.Component {
 			templ_7745c5c3_Var1 = templ.NopComponent
 		}
 		ctx = templ.ClearChildren(ctx)
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 1, "<div class=\"head\"><h1>Search</h1></div><form class=\"search-form\" role=\"search\" method=\"get\" action=\"/search\"><div class=\"field\"><label for=\"search-words\" class=\"quiet-label\">Name, address, serial number, UUID, or something to do</label> <input id=\"search-words\" type=\"search\" name=\"q\" value=\"")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 1, "<div class=\"head\"><h1>Search</h1></div><form class=\"search-form\" role=\"search\" method=\"get\" action=\"/search\"><div class=\"field\"><label for=\"search-words\" class=\"quiet-label\">Name, address, serial number, UUID or action</label> <input id=\"search-words\" type=\"search\" name=\"q\" value=\"")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -61,13 +63,13 @@ func searchPage(d searchData) templ.Component {
 					}()
 				}
 				ctx = templ.InitializeContext(ctx)
-				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 3, "<p>Search finds servers by name, hostname, address, product, location, serial number and UUID. It also finds clusters, configs, schematics, running operations, pages and actions, such as “upgrade prod”.</p><p><a class=\"button\" href=\"/servers\">To the servers</a></p>")
+				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 3, "<p>Search finds servers by name, hostname, address, product, location, serial number and UUID. It also finds clusters, configs, schematics, running operations, pages and actions, such as “upgrade prod”.</p><p><a class=\"button\" href=\"/servers\">View servers</a></p>")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
 				return nil
 			})
-			templ_7745c5c3_Err = page.EmptyState("Nothing found for “"+d.Words+"”").Render(templ.WithChildren(ctx, templ_7745c5c3_Var3), templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.EmptyState("No results for “"+d.Words+"”").Render(templ.WithChildren(ctx, templ_7745c5c3_Var3), templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}

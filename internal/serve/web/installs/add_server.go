@@ -30,16 +30,16 @@ func (s *Site) LoadAddServerPage(r *http.Request) (page.View, error) {
 			return page.View{}, err
 		}
 		if d.Server.Provider != fleet.Manual {
-			return page.View{}, fleet.Errorf(fleet.Invalid, "server %s was not added by hand", d.Server.Name).WithHint("its rescue system is booted by its provider")
+			return page.View{}, fleet.Errorf(fleet.Invalid, "server %s was not added manually", d.Server.Name).WithHint("its provider boots its rescue system")
 		}
 		address += "?server=" + d.Server.ID
 	}
 	return page.View{
-		Title: "Add a server by hand", Section: "/servers", Crumbs: []page.Crumb{{Name: "Servers", Href: "/servers"}}, Address: address,
+		Title: "Add a server manually", Section: "/servers", Crumbs: []page.Crumb{{Name: "Servers", Href: "/servers"}}, Address: address,
 		Body: func([]fleet.LogLine) templ.Component { return addServerPage(d) },
 		Commands: []page.Command{
-			{Label: "Add a server by hand", CLI: "server add rack-7 198.51.100.7 --probe", API: `POST /api/v1/servers {"name": "rack-7", "address": "198.51.100.7"}`},
-			{Label: "Check what answers there", CLI: "server probe rack-7", API: "POST /api/v1/servers/rack-7/probe"},
+			{Label: "Add a server manually", CLI: "server add rack-7 198.51.100.7 --probe", API: `POST /api/v1/servers {"name": "rack-7", "address": "198.51.100.7"}`},
+			{Label: "Probe it", CLI: "server probe rack-7", API: "POST /api/v1/servers/rack-7/probe"},
 			{Label: "Show the manager's SSH key", CLI: "ssh-key show"},
 		},
 	}, nil
@@ -75,7 +75,7 @@ func (s *Site) probeAndRedirect(w http.ResponseWriter, r *http.Request, v fleet.
 	}
 	text := prefix + fleet.Capitalize(page.PatternRedactor.String(found.Text))
 	if found.Found == install.FoundRescue || found.Found == install.FoundMaintenance {
-		return s.RedirectDone(w, r, "/servers/"+v.ID, text+": "+fleet.FormatCount(len(found.Facts.Disks), "disk")+" known now")
+		return s.RedirectDone(w, r, "/servers/"+v.ID, text+": "+fleet.FormatCount(len(found.Facts.Disks), "disk")+" found")
 	}
 	if found.Hint != "" {
 		text += ": " + found.Hint

@@ -197,7 +197,7 @@ func installsSheet(cards []installCard) page.Sheet {
 }
 
 func installsCommands(d installsData) []page.Command {
-	all := []page.Command{{Label: "List the installs that run", CLI: "operation list --kind server.install --state active", API: "GET /api/v1/operations?kind=server.install&state=active"}}
+	all := []page.Command{{Label: "List active installs", CLI: "operation list --kind server.install --state active", API: "GET /api/v1/operations?kind=server.install&state=active"}}
 	for _, c := range d.Cards[:min(len(d.Cards), 3)] {
 		all = append(all, page.Command{Label: "Follow " + c.Row.Server, CLI: "operation logs " + c.Op.ID + " --follow", API: "GET /api/v1/operations/" + c.Op.ID + "/follow"})
 	}

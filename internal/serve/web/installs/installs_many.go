@@ -61,16 +61,16 @@ type manyInstallsData struct {
 // groupSquares groups installs by state: stopped, in each phase, queued and done.
 func groupSquares(cards []installCard) []page.SquareGroup {
 	phases := install.Phases()
-	titles := []string{"Need you"}
+	titles := []string{"Needs attention"}
 	for _, phase := range phases {
 		titles = append(titles, fleet.Capitalize(phase))
 	}
 
-	titles = append(titles, "Wait for their turn", "Done")
+	titles = append(titles, "Queued", "Done")
 	groups := make([]page.SquareGroup, len(titles))
 	for _, c := range cards {
-		state, step := progress.InstallShare(c.Op), c.Op.Step
-		at := 1 + verb.InstallPhaseIndex(step)
+		state, step := progress.InstallShare(c.Op), verb.StepTitle(c.Op.Step)
+		at := 1 + verb.InstallPhaseIndex(c.Op.Step)
 		switch {
 		case state.Tone == page.Ok:
 			at, step = len(titles)-1, "done"

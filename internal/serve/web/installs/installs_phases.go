@@ -35,7 +35,7 @@ func summarizePhases(op fleet.Operation) []phaseProgress {
 }
 
 func summarizePhase(name string, steps []fleet.OperationStep) phaseProgress {
-	p := phaseProgress{Name: name, Status: page.Status{Label: "To do"}}
+	p := phaseProgress{Name: name, Status: page.Status{Label: "Pending"}}
 	done := 0
 	for _, step := range steps {
 		if p.From.IsZero() || !step.StartedAt.IsZero() && step.StartedAt.Before(p.From) {
@@ -55,7 +55,7 @@ func summarizePhase(name string, steps []fleet.OperationStep) phaseProgress {
 	case len(steps) > 0 && done == len(steps):
 		p.Status = page.Status{Tone: page.Ok, Label: "Done"}
 		if condition.DescribeSkippedSteps(fleet.Operation{Steps: steps}) != "" {
-			p.Status = page.Status{Tone: page.Skipped, Label: "Done in part"}
+			p.Status = page.Status{Tone: page.Skipped, Label: "Partially done"}
 		}
 	case p.Status.Tone == "" && done > 0: // between two steps
 		p.Status = page.Status{Tone: page.Working, Label: "Running"}

@@ -34,8 +34,8 @@ type leftOut struct {
 
 func (s *Site) loadSelection(ctx context.Context, refs []string) (selected selection, err error) {
 	if len(refs) > page.MaxWizardServers {
-		return selected, fleet.Errorf(fleet.Invalid, "install Talos on %d servers: at most %d are planned at once", len(refs), page.MaxWizardServers).
-			WithHint("choose fewer, and the others when these are under way")
+		return selected, fleet.Errorf(fleet.Invalid, "install Talos on %d servers: the limit is %d at a time", len(refs), page.MaxWizardServers).
+			WithHint("select fewer, and install the rest once these have started")
 	}
 	selected.mayAssign = func(clusterID string) bool { return page.May(ctx, "assign-server", clusterID) }
 	if selected.active, err = s.loadActiveOperations(ctx); err != nil {
@@ -102,15 +102,15 @@ func (s selection) obstacle(v fleet.Server) string {
 	op, busy := s.active[v.ID]
 	switch {
 	case busy && op.Kind == verb.Install.Kind:
-		return "Talos is being installed on it already, started by " + op.Actor
+		return "An install is already running, started by " + op.Actor
 	case busy && !s.isReading(v):
-		return "It is busy: " + page.KindTitle(op.Kind)
+		return "Another operation is running: " + page.KindTitle(op.Kind)
 	case v.IsNode():
-		return "It runs as a node; take it out of its cluster first"
+		return "It is a node; detach it from its cluster first"
 	case v.IsUnadopted() && !v.WasNode():
-		return "It runs as a node of its cluster already; take it over"
+		return "It is already running in its cluster; adopt it instead"
 	case !v.MissingAt.IsZero():
-		return "Its account does not list it any more"
+		return "Its account no longer lists it"
 	case (!v.Assignment.Assigned() || v.Assignment.Draft) && !s.mayAssign(v.Assignment.ClusterID):
 		return "An administrator must assign it to a cluster first"
 	}
@@ -129,7 +129,7 @@ func (s selection) checkUnchanged() error {
 		return fleet.Errorf(fleet.Conflict, "server %s: %s", s.LeftOut[0].Name, s.LeftOut[0].Reason).WithHint("nothing was started")
 	}
 	if len(s.Servers) == 0 {
-		return fleet.Errorf(fleet.Invalid, "no server was chosen").WithHint("tick the servers for Talos")
+		return fleet.Errorf(fleet.Invalid, "no servers selected").WithHint("select the servers to install Talos on")
 	}
 	return nil
 }

@@ -99,7 +99,7 @@ func (c planChoices) commands(servers []fleet.Server) []page.Command {
 	body := func(first ...string) string { return " {" + strings.Join(append(first, fields...), ", ") + "}" }
 	command, first := "server install "+strings.Join(names, " ")+flags, "POST /api/v1/servers/"+servers[0].ID
 	return []page.Command{
-		{Label: "Read the disks", CLI: "server rescue " + strings.Join(names, " "), API: first + "/rescue"},
+		{Label: "Inspect the disks", CLI: "server rescue " + strings.Join(names, " "), API: first + "/rescue"},
 		{Label: "Show the plan", CLI: command + " --estimate", API: "POST /api/v1/servers/install-plan" + body(`"servers": ["`+strings.Join(names, `", "`)+`"]`)},
 		{Label: "Show the dry run", CLI: command + " --dry-run", API: first + "/install/preview" + body()},
 		{Label: "Install Talos", CLI: command, API: first + "/install" + body()},

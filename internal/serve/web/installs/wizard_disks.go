@@ -60,7 +60,7 @@ func newDiskOption(c install.DiskChoice, all []fleet.Disk) diskOption {
 	case o.Problem != "":
 		return o
 	case outcome.Installed:
-		o.Contents = []string{"Talos is installed on it already, and stays"}
+		o.Contents = []string{"Talos is already installed, and is kept"}
 		return o
 	}
 

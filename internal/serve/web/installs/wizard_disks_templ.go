@@ -5,8 +5,10 @@ package installs
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import "github.com/a-h/templ"
-import templruntime "github.com/a-h/templ/runtime"
+import (
+	"github.com/a-h/templ"
+	templruntime "github.com/a-h/templ/runtime"
+)
 
 import (
 	"slices"
@@ -39,7 +41,7 @@ func disksCard(d planData) templ.Component {
 			templ_7745c5c3_Var1 = templ.NopComponent
 		}
 		ctx = templ.ClearChildren(ctx)
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 1, "<section id=\"wizard-disks\" class=\"card\" aria-labelledby=\"wizard-disks-title\"><h2 id=\"wizard-disks-title\">Where Talos goes</h2><ul class=\"rows wizard-disks\">")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 1, "<section id=\"wizard-disks\" class=\"card\" aria-labelledby=\"wizard-disks-title\"><h2 id=\"wizard-disks-title\">Install disks</h2><ul class=\"rows wizard-disks\">")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -183,14 +185,14 @@ func serverLabel(v fleet.Server) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		if !v.Facts.At.IsZero() {
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 13, "<small>Read")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 13, "<small>Inspected")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 			var templ_7745c5c3_Var7 string
 			templ_7745c5c3_Var7, templ_7745c5c3_Err = templ.JoinStringErrs(" ")
 			if templ_7745c5c3_Err != nil {
-				return templ.Error{Err: templ_7745c5c3_Err, FileName: `installs/wizard_disks.templ`, Line: 50, Col: 12}
+				return templ.Error{Err: templ_7745c5c3_Err, FileName: `installs/wizard_disks.templ`, Line: 50, Col: 17}
 			}
 			_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var7))
 			if templ_7745c5c3_Err != nil {
@@ -343,7 +345,7 @@ func diskPicks(g diskGroup) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		for i, o := range g.first().Disks {
-			var templ_7745c5c3_Var14 = []any{"disk-pick", templ.KV("deletes", o.DeletesData)}
+			templ_7745c5c3_Var14 := []any{"disk-pick", templ.KV("deletes", o.DeletesData)}
 			templ_7745c5c3_Err = templ.RenderCSSItems(ctx, templ_7745c5c3_Buffer, templ_7745c5c3_Var14...)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
@@ -484,7 +486,7 @@ func diskPicks(g diskGroup) templ.Component {
 				}
 			}
 			if o.DeletesData {
-				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 39, "<small class=\"holds\"><strong class=\"if-unticked\">Holds data:</strong><strong class=\"if-ticked\">All of this is deleted:</strong></small> ")
+				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 39, "<small class=\"holds\"><strong class=\"if-unticked\">Contains data:</strong><strong class=\"if-ticked\">Will be deleted:</strong></small> ")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -509,7 +511,7 @@ func diskPicks(g diskGroup) templ.Component {
 				}
 			}
 			for _, line := range o.Contents {
-				var templ_7745c5c3_Var24 = []any{templ.KV("holds", o.DeletesData)}
+				templ_7745c5c3_Var24 := []any{templ.KV("holds", o.DeletesData)}
 				templ_7745c5c3_Err = templ.RenderCSSItems(ctx, templ_7745c5c3_Buffer, templ_7745c5c3_Var24...)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
@@ -574,7 +576,7 @@ func diskPicks(g diskGroup) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		if g.hasData() && !mayDelete {
-			templ_7745c5c3_Err = page.AskHint("You cannot choose a disk that holds data. "+page.WhomToAsk(ctx, "assign-server", "/servers/"+g.first().Server.ID)).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.AskHint("You cannot choose a disk that contains data. "+page.WhomToAsk(ctx, "assign-server", "/servers/"+g.first().Server.ID)).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -633,7 +635,7 @@ func readingState(d serverDisks) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 50, "\">Answer…</a>")
+				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 50, "\">Respond…</a>")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -648,7 +650,7 @@ func readingState(d serverDisks) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: page.Working, Label: "Reading the disks"}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: page.Working, Label: "Inspecting disks"}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -732,7 +734,7 @@ func readingState(d serverDisks) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 59, "\">Show the log</a>")
+				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 59, "\">View log</a>")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -743,7 +745,7 @@ func readingState(d serverDisks) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		case d.Server.Facts.At.IsZero():
-			templ_7745c5c3_Err = rowProblem("attention", "The disks are not known yet.").Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = rowProblem("attention", "The disks have not been inspected yet.").Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -834,14 +836,14 @@ func groupButtons(d planData, g diskGroup) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 65, "\">Leave out ")
+				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 65, "\">Skip ")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
 				var templ_7745c5c3_Var39 string
 				templ_7745c5c3_Var39, templ_7745c5c3_Err = templ.JoinStringErrs(g.title())
 				if templ_7745c5c3_Err != nil {
-					return templ.Error{Err: templ_7745c5c3_Err, FileName: `installs/wizard_disks.templ`, Line: 145, Col: 70}
+					return templ.Error{Err: templ_7745c5c3_Err, FileName: `installs/wizard_disks.templ`, Line: 145, Col: 65}
 				}
 				_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var39))
 				if templ_7745c5c3_Err != nil {

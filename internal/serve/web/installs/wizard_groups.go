@@ -112,9 +112,9 @@ func (g diskGroup) isOutdated() bool {
 func (g diskGroup) readButtonLabel() string {
 	whose := fleet.Plural(len(g.Members), "its", "their")
 	if g.first().Server.Provider == fleet.Manual {
-		return "Read " + whose + " disks"
+		return "Inspect " + whose + " disks"
 	}
-	return "Restart " + g.title() + " and read " + whose + " disks"
+	return "Restart " + g.title() + " and inspect " + whose + " disks"
 }
 
 // serials lists the serial numbers of a server's disks.

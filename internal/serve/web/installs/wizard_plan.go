@@ -178,14 +178,14 @@ func (s *Site) loadPlan(ctx context.Context, d *planData) (err error) {
 func (d planData) title() string {
 	title := "Install Talos on " + fleet.FormatCount(len(d.Servers), "server")
 	if d.Cluster != "" {
-		title += " of " + d.Cluster
+		title += " in " + d.Cluster
 	}
 	return title
 }
 
 func (d planData) summary() string {
 	if slices.ContainsFunc(d.Servers, d.isReading) {
-		return fmt.Sprintf("The disks are being read: %d of %d done. Nothing is written yet.", len(d.Servers)-d.countWithoutDisk(), len(d.Servers))
+		return fmt.Sprintf("Inspecting disks: %d of %d done. Nothing is written yet.", len(d.Servers)-d.countWithoutDisk(), len(d.Servers))
 	}
 	planes := 0
 	for _, v := range d.Servers {
@@ -194,7 +194,7 @@ func (d planData) summary() string {
 		}
 	}
 	roles := fleet.FormatCount(planes, "control plane") + " and " + fleet.FormatCount(len(d.Servers)-planes, "worker")
-	return roles + ". Talos goes on the ticked disk of each. A disk with data is never ticked for you."
+	return roles + ". Talos is installed on the selected disks. Disks with data are never preselected."
 }
 
 // countWithoutDisk returns the number of servers whose disks are unknown or all unusable.
@@ -223,9 +223,9 @@ func (d planData) blocker() string {
 	case n > 0:
 		return "Waiting for the disks of " + fleet.FormatCount(n, "server")
 	case d.Planning:
-		return "Making the plan…"
+		return "Planning…"
 	case len(d.refusedIDs()) == len(d.Servers):
-		return "No install can start: the plan says why"
+		return "No install can start: see the plan"
 	}
 	return ""
 }

@@ -5,8 +5,10 @@ package installs
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import "github.com/a-h/templ"
-import templruntime "github.com/a-h/templ/runtime"
+import (
+	"github.com/a-h/templ"
+	templruntime "github.com/a-h/templ/runtime"
+)
 
 import (
 	"net/url"
@@ -281,7 +283,7 @@ func lossConfirmation(d planData) templ.Component {
 			templ_7745c5c3_Var11 = templ.NopComponent
 		}
 		ctx = templ.ClearChildren(ctx)
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 15, "<section class=\"gone\" aria-labelledby=\"gone-title\"><h2 id=\"gone-title\">What is lost</h2><p class=\"if-deletes\">Everything on the ticked disks that hold data, as listed above. It cannot be brought back.</p><p class=\"if-wipes\">Whatever the installs find on the ticked disks, even if it is not listed above.</p>")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 15, "<section class=\"gone\" aria-labelledby=\"gone-title\"><h2 id=\"gone-title\">Data loss</h2><p class=\"if-deletes\">All data on the selected disks, as listed above. This cannot be undone.</p><p class=\"if-wipes\">Anything the installs find on the selected disks, even if it is not listed above.</p>")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -353,7 +355,7 @@ func planFoot(d planData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		var templ_7745c5c3_Var14 = []any{templ.KV("wizard-update", !d.Planning)}
+		templ_7745c5c3_Var14 := []any{templ.KV("wizard-update", !d.Planning)}
 		templ_7745c5c3_Err = templ.RenderCSSItems(ctx, templ_7745c5c3_Buffer, templ_7745c5c3_Var14...)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
@@ -384,7 +386,7 @@ func planFoot(d planData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 24, "\">Update the plan</button> <a class=\"button\" href=\"")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 24, "\">Update plan</button> <a class=\"button\" href=\"")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -420,7 +422,7 @@ func planFoot(d planData) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		} else {
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 28, "<p class=\"hint\">The servers restart, and what runs on them stops.</p>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 28, "<p class=\"hint\">The servers restart, which stops their workloads.</p>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -459,27 +461,27 @@ func optionFields(d planData) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		if d.mayDeleteData(ctx) {
-			templ_7745c5c3_Err = page.PickField(page.Field{Form: planForm, Name: "policy", Label: "If an install finds other data than you see here", Value: string(d.Options.DiskPolicy)}, []page.Choice{
-				{Value: string(fleet.CleanOnly), Name: "Ask", Meaning: "It stops before it writes, and shows the data."},
-				{Value: string(fleet.WipeOurs), Name: "Overwrite earlier installs", Meaning: "Only a disk that this manager wrote on this server. For others it asks."},
-				{Value: string(fleet.WipeAll), Name: "Overwrite without asking", Meaning: "Everything on the ticked disk is lost."},
+			templ_7745c5c3_Err = page.PickField(page.Field{Form: planForm, Name: "policy", Label: "If an install finds unexpected data", Value: string(d.Options.DiskPolicy)}, []page.Choice{
+				{Value: string(fleet.CleanOnly), Name: "Ask", Meaning: "Pauses before writing, and shows the data."},
+				{Value: string(fleet.WipeOurs), Name: "Overwrite previous installs", Meaning: "Only a disk that this manager installed on this server. Others need confirmation."},
+				{Value: string(fleet.WipeAll), Name: "Overwrite without asking", Meaning: "All data on the selected disk is lost."},
 			}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 		}
-		templ_7745c5c3_Err = page.PickField(page.Field{Form: planForm, Name: "boot", Label: "How Talos starts the first time", Value: string(d.Options.Boot)}, []page.Choice{
-			{Value: "", Name: "From its disk", Meaning: "The image is written, and the server restarts. This works everywhere."},
-			{Value: string(fleet.BootKexec), Name: "By kexec", Meaning: "The rescue system starts Talos, which installs itself. This saves one restart."},
-			{Value: string(fleet.BootAuto), Name: "By kexec when restarts run short", Meaning: "From the disk while the account has restarts left."},
+		templ_7745c5c3_Err = page.PickField(page.Field{Form: planForm, Name: "boot", Label: "First boot", Value: string(d.Options.Boot)}, []page.Choice{
+			{Value: "", Name: "From disk", Meaning: "Writes the image and restarts the server. Works on all servers."},
+			{Value: string(fleet.BootKexec), Name: "With kexec", Meaning: "The rescue system starts Talos, which installs itself. This saves one restart."},
+			{Value: string(fleet.BootAuto), Name: "With kexec if rate limited", Meaning: "From disk while the account has resets left."},
 		}).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = page.PickField(page.Field{Form: planForm, Name: "delivery", Label: "How the machine config gets there", Value: string(d.Options.Delivery)}, []page.Choice{
-			{Value: "", Name: "Automatically", Meaning: "The server fetches it. Without a public address, the manager sends it."},
-			{Value: string(fleet.Pull), Name: "The server fetches it", Meaning: "With a one-time code. The server must reach this manager."},
-			{Value: string(fleet.Push), Name: "This manager sends it", Meaning: "For servers that cannot reach this manager."},
+		templ_7745c5c3_Err = page.PickField(page.Field{Form: planForm, Name: "delivery", Label: "Machine config delivery", Value: string(d.Options.Delivery)}, []page.Choice{
+			{Value: "", Name: "Automatic", Meaning: "Pull if the manager has a public URL, otherwise push."},
+			{Value: string(fleet.Pull), Name: "Pull", Meaning: "The server fetches it with a one-time code, so it must reach this manager."},
+			{Value: string(fleet.Push), Name: "Push", Meaning: "The manager sends it. For servers that cannot reach this manager."},
 		}).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
@@ -488,15 +490,15 @@ func optionFields(d planData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = optionCheckbox("viaManager", "Get the image from this manager", "It downloads the image once for all servers.", d.Options.ViaManager).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = optionCheckbox("viaManager", "Serve the image from this manager", "It downloads the image once for all servers.", d.Options.ViaManager).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = optionCheckbox("staticNetwork", "Keep the addresses of the rescue system", "For networks without DHCP.", d.Options.StaticNetwork).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = optionCheckbox("staticNetwork", "Keep the rescue system’s IP addresses", "For networks without DHCP.", d.Options.StaticNetwork).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = optionCheckbox("overrideUUID", "If a board has no proper UUID, give Talos one", "It is permanent, because disk encryption uses it.", d.Options.OverrideUUID).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = optionCheckbox("overrideUUID", "Generate a UUID if the mainboard has no valid one", "It is permanent, because disk encryption uses it.", d.Options.OverrideUUID).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -504,12 +506,12 @@ func optionFields(d planData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = page.TextField(page.Field{Form: planForm, Name: "sha256", Label: "SHA-256 of the image file", Value: d.Options.ImageSHA256, Hint: "Optional. An image with another checksum does not boot."}).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.TextField(page.Field{Form: planForm, Name: "sha256", Label: "Image SHA-256", Value: d.Options.ImageSHA256, Hint: "Optional. An image that does not match is not booted."}).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
 		templ_7745c5c3_Err = page.SelectField(page.Field{
-			Form: planForm, Name: "dry", Label: "Show the commands that run on", Value: d.DryRun, Hint: "They appear here when you update the plan.",
+			Form: planForm, Name: "dry", Label: "Show a dry run for", Value: d.DryRun, Hint: "The commands appear here when you update the plan.",
 			Options: page.BuildOptions([]page.Option{{Value: "", Name: "No server"}}, d.Groups, func(g diskGroup) page.Option {
 				return page.Option{Value: g.first().Server.ID, Name: g.first().Server.Name}
 			}),

@@ -56,7 +56,7 @@ func (s *Site) loadTickedServers(r *http.Request) (selected selection, err error
 func (s *Site) listMatchingIDs(ctx context.Context, query string) ([]string, error) {
 	q, err := url.ParseQuery(query)
 	if err != nil {
-		return nil, fleet.Errorf(fleet.Invalid, "read the filter of servers: %w", err)
+		return nil, fleet.Errorf(fleet.Invalid, "read the server filter: %w", err)
 	}
 	filter := candidateFilter(parseListFilter(q))
 	filter.Limit, filter.Offset, filter.WithoutFacts = 0, 0, true

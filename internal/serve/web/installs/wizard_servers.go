@@ -46,7 +46,7 @@ func (s *Site) LoadServersPage(r *http.Request) (page.View, error) {
 	filter, err := url.ParseQuery(q.Get("list"))
 	switch {
 	case err != nil:
-		return page.View{}, fleet.Errorf(fleet.Invalid, "read the filter of servers: %w", err)
+		return page.View{}, fleet.Errorf(fleet.Invalid, "read the server filter: %w", err)
 	case q.Has("list"): // a rejected form returns to the list that it came from
 		refs = nil
 	default:
@@ -77,7 +77,7 @@ func (s *Site) LoadServersPage(r *http.Request) (page.View, error) {
 		Title: d.title(), Section: "/servers", Crumbs: []page.Crumb{{Name: "Servers", Href: "/servers"}}, Address: address,
 		Body:     func([]fleet.LogLine) templ.Component { return serversPage(d) },
 		Scripts:  []string{"servers.js", "install.js"},
-		Commands: []page.Command{{Label: "List the free servers", CLI: "server list --unassigned", API: "GET /api/v1/servers?unassigned=true"}},
+		Commands: []page.Command{{Label: "List unassigned servers", CLI: "server list --unassigned", API: "GET /api/v1/servers?unassigned=true"}},
 	}, err
 }
 
@@ -87,7 +87,7 @@ func (s *Site) loadClusterChoice(ctx context.Context, d *serversData, ref string
 	if err != nil {
 		return err
 	}
-	d.Clusters = page.BuildOptions([]page.Option{{Value: "", Name: "A new cluster"}}, all, func(c fleet.Cluster) page.Option { return page.Option{Value: c.ID, Name: c.Name} })
+	d.Clusters = page.BuildOptions([]page.Option{{Value: "", Name: "New cluster"}}, all, func(c fleet.Cluster) page.Option { return page.Option{Value: c.ID, Name: c.Name} })
 	d.ClusterNames = page.OptionNames(d.Clusters[1:])
 	if !page.MayPost(ctx, "/clusters") {
 		d.Clusters = d.Clusters[1:]
@@ -182,9 +182,9 @@ func (d serversData) restarts(v fleet.Server) bool {
 // buttonLabel returns a label that is true for any ticks. install.js replaces it with the exact count.
 func (d serversData) buttonLabel() string {
 	if slices.ContainsFunc(d.Servers, d.restarts) || d.List != nil && d.List.Matching > len(d.Servers) {
-		return "Restart the servers and read their disks"
+		return "Restart and inspect disks"
 	}
-	return "Go on to the disks"
+	return "Continue to disks"
 }
 
 // keepClustersURL returns the plan of servers that belong to several clusters, or "" for any other servers.
@@ -197,7 +197,7 @@ func (d serversData) keepClustersURL() string {
 
 func (l serverList) selectAllLabel() string {
 	if l.Matching > page.MaxWizardServers {
-		return "The first " + strconv.Itoa(page.MaxWizardServers) + " of " + strconv.Itoa(l.Matching) + " that match"
+		return "The first " + strconv.Itoa(page.MaxWizardServers) + " of " + strconv.Itoa(l.Matching) + " matching"
 	}
-	return "All " + strconv.Itoa(l.Matching) + " that match"
+	return "All " + strconv.Itoa(l.Matching) + " matching"
 }

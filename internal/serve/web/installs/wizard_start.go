@@ -67,9 +67,9 @@ func (d planData) confirmedDisks(r *http.Request, ids []string) (map[string]disk
 			case !slices.Contains(ids, m.Server.ID):
 				continue
 			case key == "":
-				return nil, fleet.Errorf(fleet.Invalid, "no disk is chosen for %s", g.title()).WithHint("tick one under “Where Talos goes”")
+				return nil, fleet.Errorf(fleet.Invalid, "no disk is selected for %s", g.title()).WithHint("select one under “Install disks”")
 			case i < 0:
-				return nil, fleet.Errorf(fleet.Conflict, "the disks of %s have changed since you saw them", g.title()).WithHint("look at them again; nothing was started")
+				return nil, fleet.Errorf(fleet.Conflict, "the disks of %s changed after you reviewed them", g.title()).WithHint("review them again; nothing was started")
 			}
 			disks[m.Server.ID] = m.Disks[i]
 			deletes = deletes || m.Disks[i].DeletesData

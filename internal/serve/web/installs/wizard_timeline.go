@@ -71,7 +71,7 @@ func describeWaits(s install.PlannedInstall) (all []string) {
 		switch duration := phase.Works.Sub(phase.Start); {
 		case phase.WaitsFor == "":
 		case phase.Works.IsZero():
-			all = append(all, "Waits for "+phase.WaitsFor+", which does not come")
+			all = append(all, "Waits for "+phase.WaitsFor+" indefinitely")
 		case duration >= time.Second:
 			all = append(all, "Waits "+page.FormatDuration(duration)+" for "+phase.WaitsFor)
 		}
@@ -102,9 +102,9 @@ func countFinishing(p install.Plan) (n int) {
 
 func describeSaving(a install.Alternative) string {
 	if a.SavesTotal >= time.Second {
-		return "Done " + page.FormatDuration(a.SavesTotal) + " earlier"
+		return "Finishes " + page.FormatDuration(a.SavesTotal) + " earlier"
 	}
-	return page.FormatDuration(a.SavesAverage) + " earlier for each, on average"
+	return page.FormatDuration(a.SavesAverage) + " earlier per server, on average"
 }
 
 // alternativeURL returns the address of the plan that follows a, or "" if the page has no such choice.
@@ -120,9 +120,9 @@ func (d planData) alternativeURL(a install.Alternative) string {
 
 // describeBudget says how much of a provider's rate limit a plan uses.
 func describeBudget(p install.Plan, b install.PlannedBudget) string {
-	text := fmt.Sprintf("%s of %s: %s needed, %d in %s are allowed, %d used now", b.Group, b.Account, fleet.FormatCount(b.Needed, "call"), b.Limit.Calls, fleet.FormatDuration(b.Limit.Window), b.Used)
+	text := fmt.Sprintf("%s of %s: %s needed, limit %d per %s, %d used", b.Group, b.Account, fleet.FormatCount(b.Needed, "call"), b.Limit.Calls, fleet.FormatDuration(b.Limit.Window), b.Used)
 	if back := b.RestoredAt.Sub(p.At); b.Used > 0 && back > 0 {
-		text += ", all back in " + page.FormatDuration(back)
+		text += ", resets in " + page.FormatDuration(back)
 	}
 	return text
 }

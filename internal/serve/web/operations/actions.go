@@ -22,7 +22,7 @@ func (s *Site) CancelOperation(w http.ResponseWriter, r *http.Request) error {
 func (s *Site) RetryOperation(w http.ResponseWriter, r *http.Request) error {
 	return s.change(w, r, func(ctx context.Context, actor, id string) error {
 		return firstError(s.Operations.RetryAll(ctx, actor, []string{id}, retryOptions(r))) // accepts a double click
-	}, "Tried again at "+page.FormatClock(time.Now())+" UTC")
+	}, "Retried at "+page.FormatClock(time.Now())+" UTC")
 }
 
 // AnswerOperation answers an operation's question, if it is the question that the form showed. Forms of earlier releases do not say.
@@ -32,7 +32,7 @@ func (s *Site) AnswerOperation(w http.ResponseWriter, r *http.Request) error {
 			return err
 		}
 		return firstError(s.Operations.ApproveAll(ctx, actor, []string{id}, strings.TrimSpace(r.PostFormValue("answer"))))
-	}, "Answered")
+	}, "Confirmed")
 }
 
 // ContinueAlone lets an operation go on without the second person that it waits for.
@@ -42,7 +42,7 @@ func (s *Site) ContinueAlone(w http.ResponseWriter, r *http.Request) error {
 			return err
 		}
 		return s.Operations.ContinueAlone(ctx, actor, id, r.PostFormValue("reason"))
-	}, "You go on alone")
+	}, "Approval overridden")
 }
 
 func (s *Site) checkSameQuestion(r *http.Request, id string) error {
@@ -52,7 +52,7 @@ func (s *Site) checkSameQuestion(r *http.Request, id string) error {
 	}
 	if asked := r.PostFormValue("asked"); asked != "" && op.State == fleet.Asking && asked != page.HashKey(op.Question) {
 		r.PostForm.Del("answer") // it must not prefill the new question
-		return fleet.Errorf(fleet.Conflict, "the question has changed, so your answer was not used").WithHint("read the new question, and answer it")
+		return fleet.Errorf(fleet.Conflict, "the prompt has changed, so your answer was ignored").WithHint("review the new prompt and answer it")
 	}
 	return nil
 }
@@ -83,7 +83,7 @@ func (s *Site) StopRollout(w http.ResponseWriter, r *http.Request) error {
 func (s *Site) LeaveOutNode(w http.ResponseWriter, r *http.Request) error {
 	return s.change(w, r, func(ctx context.Context, actor, id string) error {
 		return s.Rollouts.LeaveOut(ctx, actor, id, strings.TrimSpace(r.PostFormValue("node")), r.PostFormValue("why"))
-	}, "Left out")
+	}, "Skipped")
 }
 
 // change calls do for the operation in the request's path, and returns to its run.
@@ -99,13 +99,13 @@ func (s *Site) change(w http.ResponseWriter, r *http.Request, do func(ctx contex
 // RetryOperations retries the selected operations.
 func (s *Site) RetryOperations(w http.ResponseWriter, r *http.Request) error {
 	all, err := s.Operations.RetryAll(r.Context(), access.Actor(r.Context()), r.PostForm["stopped"], retryOptions(r))
-	return s.ops.RespondToBulk(w, r, all, err, "Tried again: ")
+	return s.ops.RespondToBulk(w, r, all, err, "Retried: ")
 }
 
 // AnswerOperations gives the selected operations their shared answer.
 func (s *Site) AnswerOperations(w http.ResponseWriter, r *http.Request) error {
 	all, err := s.Operations.ApproveAll(r.Context(), access.Actor(r.Context()), r.PostForm["stopped"], r.PostFormValue("shared"))
-	return s.ops.RespondToBulk(w, r, all, err, "Answered: ")
+	return s.ops.RespondToBulk(w, r, all, err, "Confirmed: ")
 }
 
 func retryOptions(r *http.Request) (options operation.RetryOptions) {

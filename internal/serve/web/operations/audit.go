@@ -133,7 +133,7 @@ func entryNumber(e client.AuditEntry) string { return strconv.FormatInt(e.Seq, 1
 
 // entryOrigin returns the way and address of an entry: "command, token ci, 203.0.113.7".
 func entryOrigin(e client.AuditEntry) string {
-	parts := []string{e.Way}
+	parts := []string{page.ValueTitle(e.Way)}
 	if e.Token != "" {
 		parts = append(parts, "token "+e.Token)
 	}
@@ -153,19 +153,19 @@ func entryFacts(e client.AuditEntry) []entryFact {
 	return []entryFact{
 		{"Time", e.At.UTC().Format("2006-01-02 15:04:05 UTC"), auditFilter{}},
 		{"Action", e.Action, auditFilter{Action: e.Action}},
-		{"Request result", e.Result, auditFilter{}},
+		{"Request result", page.ValueTitle(e.Result), auditFilter{}},
 		{"Operation", e.Operation, auditFilter{Search: e.Operation}},
-		{"Operation outcome", e.Outcome, auditFilter{}},
+		{"Operation outcome", page.ValueTitle(e.Outcome), auditFilter{}},
 		{"Options", audit.FormatOptions(e), auditFilter{}},
-		{"Mark", e.Mark, auditFilter{}},
+		{"Flag", e.Mark, auditFilter{}},
 		{"Object", strings.TrimSpace(e.Kind + " " + cmp.Or(e.Object, e.ObjectID)), auditFilter{Search: e.ObjectID}},
 		{"Cluster", e.Cluster, auditFilter{Cluster: e.Cluster}},
-		{"Person", e.Person, auditFilter{Person: e.Person}},
+		{"User", e.Person, auditFilter{Person: e.Person}},
 		{"Role", e.Role, auditFilter{}},
-		{"Login", strings.TrimSpace(e.Login + " " + e.Token), auditFilter{Person: e.Token}},
+		{"Authentication", strings.TrimSpace(e.Login + " " + e.Token), auditFilter{Person: e.Token}},
 		{"Address", e.Address, auditFilter{Search: e.Address}},
-		{"Way", e.Way, auditFilter{}},
-		{"Program", e.Program, auditFilter{}},
+		{"Source", page.ValueTitle(e.Way), auditFilter{}},
+		{"User agent", e.Program, auditFilter{}},
 		{"Request", e.Request, auditFilter{Search: e.Request}},
 	}
 }

@@ -21,7 +21,7 @@ func operationCommands(op fleet.Operation, skippable bool, similar []progress.St
 			answer = "ANSWER"
 		}
 		all = append(all, page.Command{
-			Label: "Answer it", CLI: "operation approve " + op.ID + " --answer " + page.ShellQuote(answer),
+			Label: "Answer its prompt", CLI: "operation approve " + op.ID + " --answer " + page.ShellQuote(answer),
 			API: "POST /api/v1/operations/" + op.ID + `/approve {"answer": ` + quoteJSON(answer) + "}",
 		})
 	}
@@ -30,7 +30,7 @@ func operationCommands(op fleet.Operation, skippable bool, similar []progress.St
 		all = append(all, page.Command{Label: "Cancel it", CLI: "operation cancel " + op.ID, API: "POST /api/v1/operations/" + op.ID + "/cancel"})
 	}
 	if len(similar) > 1 && op.State == fleet.Failed {
-		all = append(all, page.Command{Label: "Retry all that stopped for the same reason", CLI: "operation retry " + op.ID + " --similar", API: `POST /api/v1/operations/retry {"operations": ["` + strings.Join(progress.OperationIDs(similar), `", "`) + `"]}`})
+		all = append(all, page.Command{Label: "Retry all that failed for the same reason", CLI: "operation retry " + op.ID + " --similar", API: `POST /api/v1/operations/retry {"operations": ["` + strings.Join(progress.OperationIDs(similar), `", "`) + `"]}`})
 	}
 
 	if op.State == fleet.Failed || op.State == fleet.Cancelled {

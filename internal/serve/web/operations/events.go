@@ -70,7 +70,7 @@ func (f eventFilter) address() string {
 
 func subjectOptions() []page.Option {
 	return []page.Option{
-		{Value: "", Name: "Everything"},
+		{Value: "", Name: "All"},
 		{Value: "server", Name: "Servers"},
 		{Value: "cluster", Name: "Clusters"},
 		{Value: "account", Name: "Accounts"},

@@ -86,8 +86,8 @@ func (h *heading) showQuestion(stops []progress.StopData) {
 }
 
 const (
-	labelAsking  = "Asks you"
-	labelWorking = "Under way"
+	labelAsking  = "Needs input"
+	labelWorking = "In progress"
 )
 
 // runStatus returns an operation's status in the words of a run's page.

@@ -111,8 +111,8 @@ func (o listQuery) ariaSort(column string) string {
 func stateOptions() []page.Option {
 	return []page.Option{
 		{Value: "", Name: "Any state"},
-		{Value: "active", Name: "Not over"},
-		{Value: "asking", Name: "Asks"},
+		{Value: "active", Name: "Active"},
+		{Value: "asking", Name: "Needs input"},
 		{Value: "failed", Name: "Failed"},
 		{Value: "running", Name: "Running"},
 		{Value: "waiting", Name: "Waiting"},
@@ -210,7 +210,7 @@ func listSheet(rows []progress.OperationRow) page.Sheet {
 	out := page.Sheet{Name: "operations", Columns: []string{"id", "kind", "state", "server", "cluster", "actor", "begun", "finished", "seconds", "detail"}}
 	for _, r := range rows {
 		out.Rows = append(out.Rows, []string{
-			r.ID, r.Kind, r.Status.Label, r.Server, r.Cluster, r.Actor, page.SheetTime(r.Created), page.SheetTime(r.Finished), sheetSeconds(r.Created, r.Finished), r.Status.Detail,
+			r.ID, r.Kind, r.Status.Word, r.Server, r.Cluster, r.Actor, page.SheetTime(r.Created), page.SheetTime(r.Finished), sheetSeconds(r.Created, r.Finished), r.Status.Detail,
 		})
 	}
 	return out

@@ -89,7 +89,7 @@ func stepOptions(lines []fleet.LogLine) []page.Option {
 	for _, l := range lines {
 		if !seen[l.Step] {
 			seen[l.Step] = true
-			all = append(all, page.Option{Value: l.Step, Name: fleet.Capitalize(l.Step)})
+			all = append(all, page.Option{Value: l.Step, Name: page.StepTitle(l.Step)})
 		}
 	}
 	return all

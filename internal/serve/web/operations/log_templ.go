@@ -5,8 +5,10 @@ package operations
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import "github.com/a-h/templ"
-import templruntime "github.com/a-h/templ/runtime"
+import (
+	"github.com/a-h/templ"
+	templruntime "github.com/a-h/templ/runtime"
+)
 
 import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -70,7 +72,7 @@ func logCard(id, path string, f logFilter, lines []fleet.LogLine) templ.Componen
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 4, ", too</a></p>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 4, "</a></p>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -170,7 +172,7 @@ func logPanel(id, path string, f logFilter, lines []fleet.LogLine) templ.Compone
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 11, "\" placeholder=\"Part of a line\" autocomplete=\"off\" spellcheck=\"false\" data-search></div><div class=\"field\"><label for=\"log-level\" class=\"quiet-label\">Level</label> <select id=\"log-level\" name=\"level\">")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 11, "\" placeholder=\"Log text\" autocomplete=\"off\" spellcheck=\"false\" data-search></div><div class=\"field\"><label for=\"log-level\" class=\"quiet-label\">Level</label> <select id=\"log-level\" name=\"level\">")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -262,7 +264,7 @@ func logPanel(id, path string, f logFilter, lines []fleet.LogLine) templ.Compone
 				return templ_7745c5c3_Err
 			}
 		}
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 23, "</select></div><div class=\"field\"><label for=\"log-times\" class=\"quiet-label\">Times</label> <select id=\"log-times\" name=\"times\"><option value=\"\">Clock, UTC</option> <option value=\"elapsed\"")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 23, "</select></div><div class=\"field\"><label for=\"log-times\" class=\"quiet-label\">Timestamps</label> <select id=\"log-times\" name=\"times\"><option value=\"\">UTC</option> <option value=\"elapsed\"")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -272,7 +274,7 @@ func logPanel(id, path string, f logFilter, lines []fleet.LogLine) templ.Compone
 				return templ_7745c5c3_Err
 			}
 		}
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 25, ">Since its start</option></select></div><div class=\"field\"><label for=\"log-wrap\" class=\"quiet-label\">Long lines</label> <select id=\"log-wrap\" name=\"wrap\"><option value=\"\">Wrap</option> <option value=\"no\"")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 25, ">Elapsed</option></select></div><div class=\"field\"><label for=\"log-wrap\" class=\"quiet-label\">Long lines</label> <select id=\"log-wrap\" name=\"wrap\"><option value=\"\">Wrap</option> <option value=\"no\"")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -296,7 +298,7 @@ func logPanel(id, path string, f logFilter, lines []fleet.LogLine) templ.Compone
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		var templ_7745c5c3_Var14 = []any{"log", templ.KV("nowrap", f.NoWrap)}
+		templ_7745c5c3_Var14 := []any{"log", templ.KV("nowrap", f.NoWrap)}
 		templ_7745c5c3_Err = templ.RenderCSSItems(ctx, templ_7745c5c3_Buffer, templ_7745c5c3_Var14...)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
@@ -337,7 +339,7 @@ func logPanel(id, path string, f logFilter, lines []fleet.LogLine) templ.Compone
 				return templ_7745c5c3_Err
 			}
 		}
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 33, "</ol><button type=\"button\" class=\"log-follow\" data-log-follow hidden>To the end</button></div>")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 33, "</ol><button type=\"button\" class=\"log-follow\" data-log-follow hidden>Jump to end</button></div>")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}

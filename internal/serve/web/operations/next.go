@@ -51,7 +51,7 @@ func (s *Site) loadNextSteps(ctx context.Context, op fleet.Operation, nodes []ru
 		return next, err
 	}
 	if len(next.Back) == 0 {
-		next.Back = []page.Option{{Value: "/servers", Name: "the servers"}}
+		next.Back = []page.Option{{Value: "/servers", Name: "servers"}}
 	}
 
 	serverOffer, err := s.loadServerOffer(ctx, v.FollowUp, nodes)
@@ -71,7 +71,7 @@ func skippedNodesOffers(ctx context.Context, v verb.Verb, c fleet.Cluster) []off
 	if len(actions) == 0 {
 		return nil
 	}
-	return []offer{{Title: "Skipped nodes", Meaning: "They lack this change. Roll it out to them when they are ready.", Actions: actions, Primary: true}}
+	return []offer{{Title: "Skipped nodes", Meaning: "They do not have this change. Roll it out to them when they are ready.", Actions: actions, Primary: true}}
 }
 
 // loadUpgradeOffers returns the cluster's further upgrades, if done is an upgrade.
@@ -94,13 +94,13 @@ func (s *Site) loadUpgradeOffers(ctx context.Context, done verb.Verb, c fleet.Cl
 	talos, kubernetes := s.ClusterVersions(ctx, c)
 	if kubernetes.Href != "" {
 		all = append(all, offer{
-			Title: "Kubernetes " + kubernetes.Newer + " is out", Meaning: c.Name + " has " + kubernetes.Running + ". No node reboots for it.",
+			Title: "Kubernetes " + kubernetes.Newer + " is available", Meaning: c.Name + " runs " + kubernetes.Running + ". The upgrade needs no reboot.",
 			Actions: []page.Action{{Label: "Upgrade Kubernetes…", Href: kubernetes.Href}}, Primary: true,
 		})
 	}
 	if talos.Href != "" {
 		all = append(all, offer{
-			Title: "Talos " + talos.Newer + " is out", Meaning: c.Name + " has " + talos.Running + ". The nodes reboot one after the other.",
+			Title: "Talos " + talos.Newer + " is available", Meaning: c.Name + " runs " + talos.Running + ". Nodes reboot one at a time.",
 			Actions: []page.Action{{Label: "Upgrade Talos…", Href: talos.Href}}, Primary: len(all) == 0,
 		})
 	}
@@ -108,7 +108,7 @@ func (s *Site) loadUpgradeOffers(ctx context.Context, done verb.Verb, c fleet.Cl
 	policy, err := s.Store.Policy(ctx, c.ID)
 	if done.Kind != kubernetesKind && policy.Channel == fleet.NoChannel && page.May(ctx, "set-policy", c.ID) {
 		all = append(all, offer{
-			Title: "Install patch releases automatically", Meaning: "Talos Manager can upgrade " + c.Name + " at the times that you choose.",
+			Title: "Install patch releases automatically", Meaning: "Talos Manager can upgrade " + c.Name + " during maintenance windows.",
 			Actions: []page.Action{{Label: "Automatic upgrades…", Href: "/clusters/" + c.ID + "/settings#at-policy"}},
 		})
 	}
@@ -117,12 +117,12 @@ func (s *Site) loadUpgradeOffers(ctx context.Context, done verb.Verb, c fleet.Cl
 
 // continueOffer offers to continue an upgrade of Kubernetes that has stopped, usually because a node needed a newer Talos.
 func continueOffer(upgrade fleet.Operation, c fleet.Cluster) offer {
-	action := page.Action{Label: "Continue the upgrade", Href: operationURL(upgrade.ID) + "/retry", Immediate: true}
+	action := page.Action{Label: "Resume upgrade", Href: operationURL(upgrade.ID) + "/retry", Immediate: true}
 	if upgrade.State == fleet.Asking {
-		action = page.Action{Label: "Answer its question…", Href: operationURL(upgrade.ID)}
+		action = page.Action{Label: "Respond…", Href: operationURL(upgrade.ID)}
 	}
 	return offer{
-		Title: "The upgrade of Kubernetes in " + c.Name + " is not finished", Meaning: "It stopped at " + page.Quote(upgrade.Step) + ", and continues there.",
+		Title: "The Kubernetes upgrade of " + c.Name + " is incomplete", Meaning: "It stopped at " + page.QuoteStep(upgrade.Step) + " and resumes there.",
 		Actions: []page.Action{action}, Primary: true,
 	}
 }

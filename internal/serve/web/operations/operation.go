@@ -121,7 +121,7 @@ func (s *Site) loadOperation(ctx context.Context, op fleet.Operation) (d operati
 	d.Heading.Buttons = allowedButtons(ctx, op, d.Heading.Buttons)
 	d.Heading.showQuestion(d.Stops)
 	if rollout.listsNodes(op) {
-		if d.Nodes, err = s.loadNodeList(ctx, fleet.FormatCount(len(rollout.Nodes), "node")+", in their order", rollout.Nodes); err != nil {
+		if d.Nodes, err = s.loadNodeList(ctx, fleet.FormatCount(len(rollout.Nodes), "node"), rollout.Nodes); err != nil {
 			return d, err
 		}
 	}

@@ -53,15 +53,15 @@ func orderedNode(order fleet.Order, op fleet.Operation) runNode {
 	what := order.Type + " in " + cmp.Or(order.Location, strings.Join(order.Locations, " or "))
 	switch {
 	case order.State == fleet.OrderDropped:
-		node.Status = page.Status{Tone: page.Attention, Label: "Dropped", Detail: order.Problem}
+		node.Status = page.Status{Tone: page.Attention, Label: "Cancelled", Detail: order.Problem}
 	case order.Problem != "":
 		node.Status = stoppedStatus(order)
 	case !order.State.IsUnfinished(): // the record of its install is gone
 		node.Status, node.Done = page.Status{Tone: page.Ok, Label: "Done"}, true
 	case op.State.IsFinal():
-		node.Status.Label = "Not finished"
+		node.Status.Label = "Incomplete"
 	case order.State == fleet.OrderCreated:
-		node.Status = page.Status{Tone: page.Working, Label: labelWorking, Detail: "created as " + what + ", and waits for its install"}
+		node.Status = page.Status{Tone: page.Working, Label: labelWorking, Detail: "created as " + what + ", waiting for install"}
 	default:
 		node.Status = page.Status{Tone: page.Working, Label: labelWorking, Detail: "ordering " + what}
 	}
@@ -69,9 +69,9 @@ func orderedNode(order fleet.Order, op fleet.Operation) runNode {
 }
 
 func stoppedStatus(order fleet.Order) page.Status {
-	status := page.Status{Tone: page.Broken, Label: "Stopped", Detail: page.PatternRedactor.String(order.Problem)}
+	status := page.Status{Tone: page.Broken, Label: "Failed", Detail: page.PatternRedactor.String(order.Problem)}
 	if !order.RetryAt.IsZero() {
-		status.Tone, status.Label = page.Attention, "Waits for its next try"
+		status.Tone, status.Label = page.Attention, "Waiting to retry"
 	}
 	return status
 }

@@ -83,7 +83,7 @@ func rolloutNode(n rollout.Node, child fleet.Operation, skipReason string, over 
 	case over:
 		node.Status.Label = "Not started"
 	default:
-		node.Status.Label = "Waits"
+		node.Status.Label = "Pending"
 	}
 	return node
 }
@@ -108,9 +108,9 @@ func (d rolloutData) updateHeading(h *heading, op fleet.Operation) {
 		}
 	case op.State.IsFinal():
 	case d.Control.StoppedBy != "":
-		h.Status.Detail += " It stops after the nodes that are under way, as " + d.Control.StoppedBy + " asked."
+		h.Status.Detail += " Stopping after the nodes in progress, as " + d.Control.StoppedBy + " requested."
 	case d.Control.PausedBy != "":
-		h.Status = page.Status{Tone: page.Attention, Label: "Paused", Detail: "No other node starts until you resume: " + d.Control.PausedBy + " paused it. " + describeProgress(d.Nodes, "node")}
+		h.Status = page.Status{Tone: page.Attention, Label: "Paused", Detail: "No more nodes start until you resume: " + d.Control.PausedBy + " paused it. " + describeProgress(d.Nodes, "node")}
 	}
 }
 
@@ -136,7 +136,7 @@ func (d rolloutData) buttons(op fleet.Operation) (all []button) {
 		all = slices.Insert(all, 0, button{Label: "Continue now", URL: at + "/resume", Primary: true})
 	}
 	if c.StoppedBy == "" {
-		all = append(all, button{Label: "Stop after these nodes", URL: at + "/stop"})
+		all = append(all, button{Label: "Stop after current nodes", URL: at + "/stop"})
 	}
 	return all
 }

@@ -83,9 +83,9 @@ func stepsURL(id string) string { return operationURL(id) + "/steps" }
 func describeActor(actor string) string {
 	switch actor {
 	case "admin":
-		return "admin, with the password"
+		return "admin (password login)"
 	case "talos-manager":
-		return "Talos Manager, by itself"
+		return "Talos Manager (automatic)"
 	case "":
 		return "unknown"
 	}
@@ -100,20 +100,20 @@ func summarizeRestarts(all []operation.Restart) string {
 	}
 	text := fleet.FormatCount(len(all), "restart")
 	if cost == 0 {
-		return text + "; they do not count against a limit"
+		return text + "; not rate limited"
 	}
-	return fmt.Sprintf("%s, for %d of the account's 50 resets an hour", text, cost)
+	return fmt.Sprintf("%s, using %d of the account's 50 resets per hour", text, cost)
 }
 
 func formatRestartCost(r operation.Restart) string {
 	if r.Cost == 0 {
-		return "costs nothing"
+		return "uses no resets"
 	}
-	return "costs " + fleet.FormatCount(r.Cost, "reset")
+	return "uses " + fleet.FormatCount(r.Cost, "reset")
 }
 
 func stepsSheet(op fleet.Operation) page.Sheet {
-	out := page.Sheet{Name: "steps-" + op.ID, Columns: []string{"step", "state", "attempts", "started", "finished", "seconds", "error", "skipped"}}
+	out := page.Sheet{Name: "steps-" + op.ID, Title: "steps", Columns: []string{"step", "state", "attempts", "started", "finished", "seconds", "error", "skipped"}}
 	for _, step := range op.Steps {
 		out.Rows = append(out.Rows, []string{
 			step.Name, string(step.State), strconv.Itoa(step.Attempts), page.SheetTime(step.StartedAt), page.SheetTime(step.FinishedAt), sheetSeconds(step.StartedAt, step.FinishedAt), step.Error,

@@ -51,7 +51,7 @@ func (s *Site) loadCatalog(ctx context.Context, ref, clusterID string, addressOf
 	}
 	if len(projects) == 0 {
 		c.Problem = &page.Notice{
-			Tone: page.Attention, Text: "New servers need a project of Hetzner Cloud, and no account is one.",
+			Tone: page.Attention, Text: "Creating servers requires a Hetzner Cloud account, and none is connected.",
 			Link: page.Option{Value: "/accounts#new-account", Name: "Add an account"},
 			Hint: "Create its token in the Cloud Console: project, Security, API tokens, Read & Write. The project may be empty.",
 		}
@@ -76,9 +76,9 @@ func (s *Site) loadCatalog(ctx context.Context, ref, clusterID string, addressOf
 	listed, err := s.Cloud.Catalog(ctx, c.Account.ID)
 	if err != nil {
 		c.Problem = &page.Notice{
-			Tone: page.Broken, Text: "Hetzner has not sent its types and prices: " + page.PatternRedactor.String(err.Error()) + ".",
-			Link: page.Option{Value: "/accounts#account-" + c.Account.ID, Name: "Check the account " + c.Account.Name},
-			Hint: "Nothing can be ordered without a price. Load this page again in a minute.",
+			Tone: page.Broken, Text: "Cannot load server types and prices from Hetzner: " + page.PatternRedactor.String(err.Error()) + ".",
+			Link: page.Option{Value: "/accounts#account-" + c.Account.ID, Name: "Check account " + c.Account.Name},
+			Hint: "Ordering requires a price. Reload this page in a minute.",
 		}
 		return c, nil
 	}
@@ -99,7 +99,7 @@ func (s *Site) defaultProject(ctx context.Context, projects []page.Option, clust
 }
 
 func (c *catalog) addTypes(types []client.ServerType) {
-	c.Families = []family{{Name: "Shared cores"}, {Name: "Dedicated cores"}, {Name: "Arm"}}
+	c.Families = []family{{Name: "Shared vCPU"}, {Name: "Dedicated vCPU"}, {Name: "Arm"}}
 	offered := map[string]int{}
 	for _, t := range types {
 		if len(t.Offers) == 0 {
@@ -128,7 +128,7 @@ func (c *catalog) addTypes(types []client.ServerType) {
 }
 
 func newTypeRow(t client.ServerType) typeRow {
-	row := typeRow{Name: t.Name, Size: fmt.Sprintf("%s, %g GB memory, %d GB disk", fleet.FormatCount(t.Cores, "core"), t.MemoryGB, t.DiskGB)}
+	row := typeRow{Name: t.Name, Size: fmt.Sprintf("%s, %g GB memory, %d GB disk", fleet.FormatCount(t.Cores, "vCPU"), t.MemoryGB, t.DiskGB)}
 	for _, offer := range t.Offers {
 		price := fleet.Price(offer.Monthly)
 		i := slices.IndexFunc(row.Prices, func(line priceLine) bool { return line.Price == price })
@@ -174,7 +174,7 @@ func (c catalog) locationsAfter(chosen []string) []string {
 // checkTypeAndLocation refuses a form in which either is missing.
 func checkTypeAndLocation(form url.Values) error {
 	if len(form["location"]) == 0 {
-		return page.AtField("location", fleet.Errorf(fleet.Invalid, "tick at least one location"))
+		return page.AtField("location", fleet.Errorf(fleet.Invalid, "select at least one location"))
 	}
 	if form.Get("type") == "" {
 		return page.AtField("type", fleet.Errorf(fleet.Invalid, "choose a type"))

@@ -46,7 +46,7 @@ func (s *Site) LoadCreatePage(r *http.Request) (page.View, error) {
 	}
 	ctx, given := r.Context(), page.RequestValues(r)
 	d := createData{Form: page.ActionForm{
-		Name: createForm, Title: "Create Cloud servers", Post: page.CreateServersPath, Back: "/servers", Button: "Show the price", Hint: "Nothing is ordered yet.",
+		Name: createForm, Title: "Create Cloud servers", Post: page.CreateServersPath, Back: "/servers", Button: "Review cost", Hint: "Nothing is ordered yet.",
 		Summary: "The manager orders them at Hetzner, installs Talos, and adds them to the cluster.",
 	}}
 	clusters, err := s.Store.Clusters(ctx)
@@ -57,7 +57,7 @@ func (s *Site) LoadCreatePage(r *http.Request) (page.View, error) {
 	var c fleet.Cluster
 	address := url.Values{"new": {"true"}}
 	if len(clusters) == 0 || field.IsTrue(given.Get("new")) {
-		d.Form.Title, d.Form.Summary = "New cluster of Cloud servers", "The manager orders the servers at Hetzner, installs Talos, and starts the cluster."
+		d.Form.Title, d.Form.Summary = "New Cloud cluster", "The manager orders the servers at Hetzner, installs Talos, and bootstraps the cluster."
 		d.New, err = s.LoadClusterDefaults(ctx, clusters)
 	} else {
 		d.Clusters = page.BuildOptions(nil, clusters, func(c fleet.Cluster) page.Option { return page.Option{Value: c.ID, Name: c.Name} })
@@ -87,7 +87,7 @@ func (s *Site) LoadCreatePage(r *http.Request) (page.View, error) {
 		}
 		body = createPage(d)
 	}
-	return createView(d.Form, body, page.Command{Label: "List the types and their prices", CLI: "server types", API: "GET /api/v1/server-types"}), err
+	return createView(d.Form, body, page.Command{Label: "List server types and prices", CLI: "server types", API: "GET /api/v1/server-types"}), err
 }
 
 // loadBalancerOptions lists the project's load balancers. The form also works without them, so a failure is only a hint.
@@ -194,11 +194,11 @@ func (s *Site) loadQuotePage(r *http.Request) (page.View, error) {
 	servers := fleet.FormatCount(len(q.Servers), "server")
 	form := page.ActionForm{
 		Name: createForm, Title: "Order " + servers + " for " + q.Cluster, Post: page.CreateServersPath, Back: editURL(r, page.CreateServersPath),
-		Summary: fmt.Sprintf("At today’s prices, the project %s pays %s a month until you destroy %s.", q.Account, fleet.Price(q.Monthly), fleet.Plural(len(q.Servers), "the server", "the servers")),
-		Button:  fmt.Sprintf("Order %s for %s a month", servers, formatNet(q.Monthly)), Hint: "Net, at today’s prices. Hetzner bills by the hour.",
+		Summary: fmt.Sprintf("At current prices, project %s is billed %s per month until you destroy %s.", q.Account, fleet.Price(q.Monthly), fleet.Plural(len(q.Servers), "the server", "the servers")),
+		Button:  fmt.Sprintf("Order %s for %s per month", servers, formatNet(q.Monthly)), Hint: "Net, at current prices. Hetzner bills by the hour.",
 	}
 	if q.NewCluster {
-		form.Title = "Create the cluster " + q.Cluster + " with " + servers
+		form.Title = "Create cluster " + q.Cluster + " with " + servers
 	}
 	return createView(form, quotePage(form, n, q, choicesOf(r.PostForm)), createCommands(n, q)...), nil
 }
@@ -208,7 +208,7 @@ func describeReplaced(orders []client.Order) string {
 	for _, o := range orders {
 		names = append(names, fmt.Sprintf("%s (%s in %s)", o.Name, o.Type, o.Location))
 	}
-	return "This drops " + fleet.FormatCount(len(orders), "unfilled order") + ": " + fleet.JoinTruncated(names, 5) + "."
+	return "This cancels " + fleet.FormatCount(len(orders), "unfilled order") + ": " + fleet.JoinTruncated(names, 5) + "."
 }
 
 // formatNet returns "107.97 EUR". parseNet is its inverse.
@@ -259,7 +259,7 @@ func (s *Site) CreateServers(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if !first {
-		return s.RedirectStarted(w, r, s.runningOrderURL(ctx, n), "This form was sent before, or is older than a day. This click ordered nothing.")
+		return s.RedirectStarted(w, r, s.runningOrderURL(ctx, n), "This form was already submitted, or has expired. Nothing new was ordered.")
 	}
 
 	n.Agreed = parseNet(r.PostForm.Get(shownField))
@@ -268,10 +268,10 @@ func (s *Site) CreateServers(w http.ResponseWriter, r *http.Request) error {
 	case err == nil:
 		return s.RedirectToRun(w, r, ordered.Operation)
 	case len(ordered.Orders) > 0: // the form would invite a second order
-		return s.RedirectStarted(w, r, "/clusters/"+ordered.Cluster.ID, "The servers are ordered, and their operation starts by itself. Do not order them again.")
+		return s.RedirectStarted(w, r, "/clusters/"+ordered.Cluster.ID, "The servers are ordered, and the operation starts automatically. Do not order them again.")
 	}
 	if q, quoteErr := s.Cloud.Quote(ctx, n); quoteErr == nil && cloud.CheckAgreed(fleet.Price(q.Monthly), fleet.Price(n.Agreed)) != nil {
-		return s.previewAgain(w, r, page.CreateServersPath, "Nothing was ordered, because the price has changed. This is the new sum.")
+		return s.previewAgain(w, r, page.CreateServersPath, "Nothing was ordered, because the price has changed. Review the new cost.")
 	}
 	return s.RejectForm(w, r, s.LoadCreatePage, err)
 }

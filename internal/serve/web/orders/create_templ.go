@@ -5,8 +5,10 @@ package orders
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import "github.com/a-h/templ"
-import templruntime "github.com/a-h/templ/runtime"
+import (
+	"github.com/a-h/templ"
+	templruntime "github.com/a-h/templ/runtime"
+)
 
 import (
 	"net/url"
@@ -82,7 +84,7 @@ func createPage(d createData) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = page.TextField(page.Field{Form: createForm, Name: "name", Label: "Name of the cluster", Value: d.New.Name, Hint: "a–z, 0–9 and “-”."}).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.TextField(page.Field{Form: createForm, Name: "name", Label: "Cluster name", Value: d.New.Name, Hint: "a–z, 0–9 and “-”."}).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -113,7 +115,7 @@ func createPage(d createData) templ.Component {
 					return templ_7745c5c3_Err
 				}
 			}
-			templ_7745c5c3_Err = page.TextField(page.Field{Form: createForm, Name: "controlPlanes", Label: "New control planes", InputType: "number", Value: d.Values.Get("controlPlanes"), Hint: "With 3, etcd survives the loss of one."}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.TextField(page.Field{Form: createForm, Name: "controlPlanes", Label: "New control planes", InputType: "number", Value: d.Values.Get("controlPlanes"), Hint: "With 3, etcd tolerates one failure."}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -150,7 +152,7 @@ func createPage(d createData) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = page.TextField(page.Field{Form: createForm, Name: "endpoint", Label: "Kubernetes endpoint", Placeholder: "https://api.example.com:6443", Hint: "Empty: the load balancer, or else the first control plane, a single point of failure."}).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.TextField(page.Field{Form: createForm, Name: "endpoint", Label: "Kubernetes endpoint", Placeholder: "https://api.example.com:6443", Hint: "Default: the load balancer, or else the first control plane, a single point of failure."}).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -183,11 +185,11 @@ func createPage(d createData) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = page.SelectField(page.Field{Form: createForm, Name: "controlPlaneType", Label: "Type of the control planes", Options: d.Catalog.typeOptions(page.Option{Name: "The same"})}).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.SelectField(page.Field{Form: createForm, Name: "controlPlaneType", Label: "Control plane type", Options: d.Catalog.typeOptions(page.Option{Name: "Same as workers"})}).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = page.TextField(page.Field{Form: createForm, Name: "prefix", Label: "Names begin with", Hint: "Only for servers of one role. Empty: the cluster’s name and the role."}).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.TextField(page.Field{Form: createForm, Name: "prefix", Label: "Name prefix", Hint: "Only if all servers have one role. Default: the cluster name and role."}).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -200,7 +202,7 @@ func createPage(d createData) templ.Component {
 					if templ_7745c5c3_Err != nil {
 						return templ_7745c5c3_Err
 					}
-					templ_7745c5c3_Err = page.TextField(page.Field{Form: createForm, Name: "cloudNetwork", Label: "Private network", Hint: "The name of one that exists in the project. The servers join it."}).Render(ctx, templ_7745c5c3_Buffer)
+					templ_7745c5c3_Err = page.TextField(page.Field{Form: createForm, Name: "cloudNetwork", Label: "Private network", Hint: "The name of an existing network in the project. The servers join it."}).Render(ctx, templ_7745c5c3_Buffer)
 					if templ_7745c5c3_Err != nil {
 						return templ_7745c5c3_Err
 					}
@@ -298,7 +300,7 @@ func quotePage(form page.ActionForm, n client.NewServers, q client.Quote, choice
 					return templ_7745c5c3_Err
 				}
 			}
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 20, " <section class=\"card\" aria-labelledby=\"quote-title\"><h2 id=\"quote-title\">What is ordered</h2><ul class=\"rows cloud-quote\">")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 20, " <section class=\"card\" aria-labelledby=\"quote-title\"><h2 id=\"quote-title\">Order summary</h2><ul class=\"rows cloud-quote\">")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -373,7 +375,7 @@ func quotePage(form page.ActionForm, n client.NewServers, q client.Quote, choice
 					return templ_7745c5c3_Err
 				}
 			}
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 27, "<li class=\"sum\"><strong>A month, net</strong> <span class=\"say\">")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 27, "<li class=\"sum\"><strong>Monthly cost, net</strong> <span class=\"say\">")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -443,14 +445,14 @@ func quotePage(form page.ActionForm, n client.NewServers, q client.Quote, choice
 				return templ_7745c5c3_Err
 			}
 			if n.NewCluster != nil && n.NewCluster.Firewall {
-				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 33, "<p class=\"hint\">The firewall is on. ")
+				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 33, "<p class=\"hint\">The firewall is enabled. ")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
 				var templ_7745c5c3_Var18 string
 				templ_7745c5c3_Var18, templ_7745c5c3_Err = templ.JoinStringErrs(records.FirewallOffer(createForm).Hint)
 				if templ_7745c5c3_Err != nil {
-					return templ.Error{Err: templ_7745c5c3_Err, FileName: `orders/create.templ`, Line: 87, Col: 79}
+					return templ.Error{Err: templ_7745c5c3_Err, FileName: `orders/create.templ`, Line: 87, Col: 84}
 				}
 				_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var18))
 				if templ_7745c5c3_Err != nil {
@@ -461,7 +463,7 @@ func quotePage(form page.ActionForm, n client.NewServers, q client.Quote, choice
 					return templ_7745c5c3_Err
 				}
 			} else if n.NewCluster != nil {
-				templ_7745c5c3_Err = page.NoticeBox(page.Notice{Tone: page.Attention, Text: "The cluster gets no firewall: all ports of its nodes are open."}).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.NoticeBox(page.Notice{Tone: page.Attention, Text: "The firewall is disabled: all node ports are open."}).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}

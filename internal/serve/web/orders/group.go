@@ -52,14 +52,14 @@ func (s *Site) LoadGroupPage(r *http.Request) (page.View, error) {
 	}
 
 	d := groupData{Values: given, Form: page.ActionForm{
-		Name: groupForm, Title: "New group of workers in " + c.Name, Post: groupPath(c), Back: "/clusters/" + c.ID, Button: "Show what changes", Hint: "Nothing is ordered or deleted yet.",
-		Summary: "The manager keeps this number of Cloud workers. It orders those that are missing, and replaces one that stays dead.",
+		Name: groupForm, Title: "New node pool in " + c.Name, Post: groupPath(c), Back: "/clusters/" + c.ID, Button: "Preview changes", Hint: "Nothing is ordered or deleted yet.",
+		Summary: "A node pool keeps a set number of Cloud workers. The manager orders missing workers, and auto-repair replaces failed ones.",
 	}}
 	if !field.IsTrue(given.Get("new")) {
 		d.Group = findGroup(groups, cmp.Or(given.Get("group"), fleet.DefaultGroup))
 	}
 	if d.Group.Name != "" {
-		d.Form.Title = "Change the group " + d.Group.Name + " of " + c.Name
+		d.Form.Title = "Edit node pool " + d.Group.Name + " of " + c.Name
 	}
 	if d.Group.Paused {
 		d.Form.Title = "Resume node pool " + d.Group.Name + " of " + c.Name
@@ -90,7 +90,7 @@ func (s *Site) loadGroupChoices(ctx context.Context, c fleet.Cluster, groups []c
 	switch {
 	case !page.May(ctx, page.OrderAction, rights.Everywhere):
 		if isNew {
-			d.Form.Refusal = "A new group costs money. " + page.WhomToAsk(ctx, page.OrderAction, page.CreateServersPath)
+			d.Form.Refusal = "A new node pool incurs costs. " + page.WhomToAsk(ctx, page.OrderAction, page.CreateServersPath)
 		}
 		return nil
 	case isNew:
@@ -143,7 +143,7 @@ func replaceOptions(current string) []page.Option {
 	all := []page.Option{
 		{Value: "10m", Name: "After 10 minutes"},
 		{Value: "30m", Name: "After 30 minutes"},
-		{Value: "1h", Name: "After an hour"},
+		{Value: "1h", Name: "After 1 hour"},
 		{Value: "4h", Name: "After 4 hours"},
 		{Value: "never", Name: "Never"},
 	}
@@ -157,7 +157,7 @@ func groupView(c fleet.Cluster, form page.ActionForm, body templ.Component) page
 	return page.View{
 		Title: form.Title, Section: "/clusters", Crumbs: []page.Crumb{{Name: "Clusters", Href: "/clusters"}, {Name: c.Name, Href: "/clusters/" + c.ID}}, Address: groupPath(c),
 		Body:     func([]fleet.LogLine) templ.Component { return body },
-		Commands: []page.Command{{Label: "Show the groups", CLI: "cluster workers " + c.Name, API: "GET /api/v1/clusters/" + c.Name + "/workers"}},
+		Commands: []page.Command{{Label: "List the node pools", CLI: "pool list " + c.Name, API: "GET /api/v1/clusters/" + c.Name + "/workers"}},
 	}
 }
 
@@ -170,7 +170,7 @@ func parseGroupChange(form url.Values) (change client.WorkerGroupChange, err err
 	}
 	change.Remove = form["remove"]
 	if strings.TrimSpace(form.Get("count")) == "" { // 0 would delete all
-		return change, page.AtField("count", fleet.Errorf(fleet.Invalid, "the number of workers is missing"))
+		return change, page.AtField("count", fleet.Errorf(fleet.Invalid, "the number of workers is required"))
 	}
 	count, err := parseCount(form, "count")
 	if err != nil {
@@ -188,7 +188,7 @@ func parseGroupChange(form url.Values) (change client.WorkerGroupChange, err err
 
 func (s *Site) planGroup(ctx context.Context, c fleet.Cluster, form url.Values) (client.WorkerGroupPlan, error) {
 	name := strings.TrimSpace(form.Get("group"))
-	if err := fleet.CheckName("group", name); err != nil {
+	if err := fleet.CheckName("node pool", name); err != nil {
 		return client.WorkerGroupPlan{}, page.AtField("group", err)
 	}
 	groups, err := s.Manager.WorkerGroups(ctx, c.ID)
@@ -197,7 +197,7 @@ func (s *Site) planGroup(ctx context.Context, c fleet.Cluster, form url.Values) 
 	}
 	g := findGroup(groups, name)
 	if field.IsTrue(form.Get("new")) && g.Name != "" {
-		return client.WorkerGroupPlan{}, page.AtField("group", fleet.Errorf(fleet.Conflict, "%s has a group %q already", c.Name, name))
+		return client.WorkerGroupPlan{}, page.AtField("group", fleet.Errorf(fleet.Conflict, "%s already has a node pool %q", c.Name, name))
 	}
 	change, err := parseGroupChange(form)
 	if err != nil {
@@ -219,11 +219,11 @@ func (s *Site) loadGroupPreview(r *http.Request, c fleet.Cluster) (page.View, er
 		return page.View{}, page.RejectedFormError{Load: s.LoadGroupPage, Err: err}
 	}
 	form := page.ActionForm{
-		Name: groupForm, Title: "The group " + plan.Name + " of " + c.Name, Post: groupPath(c), Back: editURL(r, groupPath(c)), Small: true,
+		Name: groupForm, Title: "Node pool " + plan.Name + " of " + c.Name, Post: groupPath(c), Back: editURL(r, groupPath(c)), Small: true,
 		Summary: plan.Does[0], Button: groupButton(plan), LosesData: len(plan.Change.Remove) > 0,
 	}
 	if plan.Change.Monthly != "" {
-		form.Hint = "Net, at today’s prices."
+		form.Hint = "Net, at current prices."
 	}
 	return groupView(c, form, groupPreviewPage(form, plan, choicesOf(r.PostForm))), nil
 }
@@ -231,15 +231,15 @@ func (s *Site) loadGroupPreview(r *http.Request, c fleet.Cluster) (page.View, er
 func groupButton(plan client.WorkerGroupPlan) string {
 	switch change := plan.Change; {
 	case change.End:
-		return "End the group"
+		return "Delete pool, keep servers"
 	case len(change.Remove) > 0 && change.Monthly != "":
-		return fmt.Sprintf("Remove %s, and pay up to %s a month", fleet.FormatCount(len(change.Remove), "worker"), change.Monthly)
+		return fmt.Sprintf("Remove %s, and pay up to %s per month", fleet.FormatCount(len(change.Remove), "worker"), change.Monthly)
 	case len(change.Remove) > 0:
 		return "Remove " + fleet.FormatCount(len(change.Remove), "worker")
 	case change.Monthly != "" && change.Count != nil:
-		return fmt.Sprintf("Keep %s for up to %s a month", fleet.FormatCount(*change.Count, "worker"), change.Monthly)
+		return fmt.Sprintf("Run %s for up to %s per month", fleet.FormatCount(*change.Count, "worker"), change.Monthly)
 	}
-	return "Save the group"
+	return "Save node pool"
 }
 
 // SetGroup leads to the preview of the form. From the preview it saves the change, if that still does what was shown.
@@ -257,12 +257,12 @@ func (s *Site) SetGroup(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if !first {
-		return s.RedirectStarted(w, r, "/clusters/"+c.ID, "This form was sent before, or is older than a day. This click changed nothing.")
+		return s.RedirectStarted(w, r, "/clusters/"+c.ID, "This form was already submitted, or has expired. No further change was made.")
 	}
 
 	plan, err := s.planGroup(ctx, c, r.PostForm)
 	if err == nil && page.HashKey(plan) != r.PostForm.Get(shownField) {
-		return s.previewAgain(w, r, groupPath(c), "Nothing was saved, because the group or its price has changed. This is the new preview.")
+		return s.previewAgain(w, r, groupPath(c), "Nothing was saved, because the node pool or its price has changed. Review the new preview.")
 	}
 	if err == nil && len(plan.Change.Remove) > 0 {
 		err = page.CheckConfirmation(r, "remove workers from "+c.Name, c.Name)

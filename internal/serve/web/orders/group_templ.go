@@ -5,8 +5,10 @@ package orders
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import "github.com/a-h/templ"
-import templruntime "github.com/a-h/templ/runtime"
+import (
+	"github.com/a-h/templ"
+	templruntime "github.com/a-h/templ/runtime"
+)
 
 import (
 	"cmp"
@@ -64,7 +66,7 @@ func groupPage(d groupData) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = page.TextField(page.Field{Form: groupForm, Name: "group", Label: "Name of the group", Value: d.Values.Get("group"), Hint: "It is part of the names of its servers."}).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.TextField(page.Field{Form: groupForm, Name: "group", Label: "Pool name", Value: d.Values.Get("group"), Hint: "Used in its servers’ names."}).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -104,7 +106,7 @@ func groupPage(d groupData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.SelectField(page.Field{Form: groupForm, Name: "replaceAfter", Label: "Replace a dead node", Value: d.Values.Get("replaceAfter"), Options: replaceOptions(d.Values.Get("replaceAfter"))}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.SelectField(page.Field{Form: groupForm, Name: "replaceAfter", Label: "Auto-repair", Value: d.Values.Get("replaceAfter"), Options: replaceOptions(d.Values.Get("replaceAfter"))}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -126,7 +128,7 @@ func groupPage(d groupData) templ.Component {
 					return templ_7745c5c3_Err
 				}
 			} else if d.Catalog.Account.ID == "" {
-				templ_7745c5c3_Err = page.AskHint("More workers, or another type: "+page.WhomToAsk(ctx, page.OrderAction, page.CreateServersPath)).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.AskHint("You cannot scale up or change the type. "+page.WhomToAsk(ctx, page.OrderAction, page.CreateServersPath)).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -178,7 +180,7 @@ func groupPage(d groupData) templ.Component {
 						}()
 					}
 					ctx = templ.InitializeContext(ctx)
-					templ_7745c5c3_Err = page.CheckField(page.Field{Form: groupForm, Name: "end", Label: "End the group", Value: d.Values.Get("end"), Hint: "Its servers stay, as ordinary workers. The other fields are ignored."}).Render(ctx, templ_7745c5c3_Buffer)
+					templ_7745c5c3_Err = page.CheckField(page.Field{Form: groupForm, Name: "end", Label: "Delete pool, keep servers", Value: d.Values.Get("end"), Hint: "Its servers remain as standalone workers. The other fields are ignored."}).Render(ctx, templ_7745c5c3_Buffer)
 					if templ_7745c5c3_Err != nil {
 						return templ_7745c5c3_Err
 					}
@@ -239,7 +241,7 @@ func memberFields(d groupData) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 14, "\" class=\"field\"><legend>Put workers into the group</legend><div class=\"cloud-members\">")
+				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 14, "\" class=\"field\"><legend>Add existing workers</legend><div class=\"cloud-members\">")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -276,7 +278,7 @@ func memberFields(d groupData) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 18, "\" class=\"field\"><legend>Remove these from the cluster</legend><div class=\"cloud-members\">")
+				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 18, "\" class=\"field\"><legend>Remove from the cluster</legend><div class=\"cloud-members\">")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -290,7 +292,7 @@ func memberFields(d groupData) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = page.FieldHint(page.Field{Form: groupForm, Name: "remove", Hint: "Or lower the number, and the manager proposes which go."}).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.FieldHint(page.Field{Form: groupForm, Name: "remove", Hint: "Or lower the count, and the manager proposes which to remove."}).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -464,7 +466,7 @@ func groupPreviewPage(form page.ActionForm, plan client.WorkerGroupPlan, choices
 					return templ_7745c5c3_Err
 				}
 			} else if len(plan.Does) > 1 {
-				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 30, "<section class=\"card\" aria-labelledby=\"group-does\"><h2 id=\"group-does\">What happens</h2>")
+				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 30, "<section class=\"card\" aria-labelledby=\"group-does\"><h2 id=\"group-does\">Plan</h2>")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}

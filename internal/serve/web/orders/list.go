@@ -40,7 +40,7 @@ func (s *Site) DropOrder(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadListPage, err)
 	}
-	return s.RedirectDone(w, r, page.OrdersPath, "Gave up the order of "+order.Name+".")
+	return s.RedirectDone(w, r, page.OrdersPath, "Cancelled the order for "+order.Name+".")
 }
 
 func describeOrder(o fleet.Order) string {
@@ -48,9 +48,9 @@ func describeOrder(o fleet.Order) string {
 	case fleet.OrderWanted:
 		return "No server exists yet."
 	case fleet.OrderSent:
-		return "Hetzner was asked, and the server may exist."
+		return "Requested from Hetzner. The server may exist."
 	}
-	return "The server exists and costs money, but is no node yet."
+	return "The server exists and is billed, but is not a node yet."
 }
 
 func orderTone(o fleet.Order) page.Tone {

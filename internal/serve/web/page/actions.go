@@ -108,7 +108,7 @@ func WithQuery(path string, query url.Values) string {
 func verbAction(v verb.Verb, id, name string) Action {
 	a := Action{
 		Command: v.Command(), Label: v.Label() + "…", Title: v.Heading(name), Href: ActionURL(v, id, nil),
-		LosesData: v.Wipes, Common: v.Page.Common, Keywords: strings.Fields(v.Page.Keywords), rule: v.Action(),
+		LosesData: v.Wipes || v.Page.Dangerous, Common: v.Page.Common, Keywords: strings.Fields(v.Page.Keywords), rule: v.Action(),
 	}
 	if v.TargetFlag && v.PositionalOption().Source == verb.UploadedExtensions { // its first page is the upload
 		a.rule = "add-extension"

@@ -82,9 +82,9 @@ func powerOffers(v verb.Verb, s *fleet.Server) []offer {
 	maybeOff := s.Power == fleet.PowerOff || s.Power != fleet.PowerOn && s.State == fleet.Unhealthy
 	address := func(state string) string { return ActionURL(v, s.ID, url.Values{"state": {state}}) }
 
-	on := handWritten{v.Command(), v.Action(), "Switch on", "Switch on %s", address("on"), "power start boot turn wake", switchable && maybeOff && !s.IsLost()}.offer(s.Name)
+	on := handWritten{v.Command(), v.Action(), "Power on", "Power on %s", address("on"), "switch start boot turn wake", switchable && maybeOff && !s.IsLost()}.offer(s.Name)
 	on.Immediate, on.Common = true, true
-	off := handWritten{v.Command(), v.Action(), "Switch off…", "Switch off %s", address("off"), "power cut cycle turn", switchable && s.Power != fleet.PowerOff}.offer(s.Name)
+	off := handWritten{v.Command(), v.Action(), "Power off…", "Power off %s", address("off"), "switch cut cycle turn", switchable && s.Power != fleet.PowerOff}.offer(s.Name)
 	return []offer{on, off}
 }
 
@@ -95,27 +95,27 @@ func serverSetupOffers(subject Subject) []offer {
 	assigned, manual, node := s.Assignment.Assigned(), s.Provider == fleet.Manual, s.IsNode()
 	ours := !s.IsUnadopted() || s.WasNode()
 	ranTalos := s.WasNode() || s.State == fleet.Unhealthy
-	assign := handWritten{"server assign", "assign-server", "Assign to a cluster…", "Assign %s to a cluster", at + "assign", "role hostname disk config schematic", true}
+	assign := handWritten{"server assign", "assign-server", "Assign to a cluster…", "Assign %s to a cluster", at + "assign", "change role hostname disk config schematic", true}
 	installRule := "assign-server" // the wizard assigns a free server first
 	if assigned {
 		installRule = "install-servers"
-		assign.label, assign.title = "Change the assignment…", "Change the assignment of %s"
+		assign.label, assign.title = "Edit assignment…", "Edit the assignment of %s"
 	}
 
 	return []offer{
-		handWritten{"server adopt", "adopt-nodes", "Take over…", "Take over %s", at + "adopt", "adopt import", s.IsUnadopted()}.offer(s.Name).common(true),
+		handWritten{"server adopt", "adopt-nodes", "Adopt…", "Adopt %s", at + "adopt", "take over import", s.IsUnadopted()}.offer(s.Name).common(true),
 		handWritten{"server install", installRule, "Install Talos…", "Install Talos on %s", "/install?server=" + url.QueryEscape(s.ID), "setup provision", !node && ours}.offer(s.Name).common(true),
 		assign.offer(s.Name).common(!node),
-		handWritten{"server boot", "boot-server", "Leave the rescue system…", "Leave the rescue system on %s", at + "boot", "boot disk", !node && subject.InRescue && !s.IsLost()}.offer(s.Name).common(true),
-		handWritten{"server rescue", "rescue-server", "Boot the rescue system…", "Boot the rescue system of %s", at + "rescue", "hardware disks ssh", !node && ours || s.State == fleet.Unhealthy || node && s.Power == fleet.PowerOff}.offer(s.Name).common(s.IsLost()),
+		handWritten{"server boot", "boot-server", "Exit rescue system…", "Exit the rescue system on %s", at + "boot", "leave boot disk", !node && subject.InRescue && !s.IsLost()}.offer(s.Name).common(true),
+		handWritten{"server rescue", "rescue-server", "Boot rescue system…", "Boot the rescue system on %s", at + "rescue", "hardware disks ssh", !node && ours || s.State == fleet.Unhealthy || node && s.Power == fleet.PowerOff}.offer(s.Name).common(s.IsLost()),
 		handWritten{"server rename", "change-server", "Rename…", "Rename %s", at + "rename", "name", !node}.offer(s.Name),
-		handWritten{"server vswitch", "change-server", "Move to another vSwitch…", "Move %s to another vSwitch", at + "vswitch", "vlan private network", s.Provider == fleet.HetznerRobot}.offer(s.Name),
-		handWritten{"server recover-uuid", "recover-uuid", "Give Talos its UUID back…", "Give Talos on %s its UUID back", at + "recover-uuid", "mainboard recover", assigned && ranTalos && !slices.Contains([]fleet.State{fleet.Ready, fleet.Configured, fleet.Installing}, s.State)}.offer(s.Name),
-		handWritten{"server override-uuid", "change-server", "Set the UUID…", "Set the UUID of %s", at + "override-uuid", "override smbios", !node}.offer(s.Name),
-		handWritten{"server probe", "probe-server", "Check what answers…", "Check what answers at %s", at + "probe", "probe ping reach", manual}.offer(s.Name),
-		handWritten{"server move", "change-server", "Change the address…", "Change the address of %s", at + "move", "move ip", manual}.offer(s.Name),
-		handWritten{releaseCommand, "assign-server", "Take out of its cluster…", "Take %s out of its cluster", at + "release", "release unassign free", assigned}.offer(s.Name),
-		handWritten{"server remove", "remove-server", "Forget the server…", "Forget %s", at + "remove", "remove delete", !assigned && (manual || !s.MissingAt.IsZero())}.offer(s.Name).losingData(),
+		handWritten{"server vswitch", "change-server", "Change vSwitch…", "Move %s to another vSwitch", at + "vswitch", "change vlan private network", s.Provider == fleet.HetznerRobot}.offer(s.Name),
+		handWritten{"server recover-uuid", "recover-uuid", "Recover UUID…", "Recover the UUID of %s", at + "recover-uuid", "mainboard give back", assigned && ranTalos && !slices.Contains([]fleet.State{fleet.Ready, fleet.Configured, fleet.Installing}, s.State)}.offer(s.Name),
+		handWritten{"server override-uuid", "change-server", "Override UUID…", "Override the UUID of %s", at + "override-uuid", "set smbios", !node}.offer(s.Name),
+		handWritten{"server probe", "probe-server", "Probe…", "Probe %s", at + "probe", "check what answers ping reach", manual}.offer(s.Name),
+		handWritten{"server move", "change-server", "Change address…", "Change the address of %s", at + "move", "move ip", manual}.offer(s.Name),
+		handWritten{releaseCommand, "assign-server", "Detach from cluster…", "Detach %s from its cluster", at + "release", "take out release unassign free", assigned}.offer(s.Name),
+		handWritten{"server remove", "remove-server", "Remove server…", "Remove %s", at + "remove", "forget delete", !assigned && (manual || !s.MissingAt.IsZero())}.offer(s.Name).losingData(),
 	}
 }
 
@@ -140,13 +140,13 @@ func clusterOffers(subject Subject) (all []offer) {
 		handWritten{"cluster kubeconfig", "list-access", "Kubeconfig", "Kubeconfig of %s", at + "access", "talosconfig kubectl access credentials download", true}.offer(c.Name),
 		handWritten{"server install", "install-servers", "Add nodes…", "Add nodes to %s", "/install?cluster=" + url.QueryEscape(c.ID), "install grow scale worker", true}.offer(c.Name).common(!runs),
 		handWritten{"server create --cluster", OrderAction, "Create Cloud servers…", "Create Cloud servers for %s", CreateServersPath + "?cluster=" + url.QueryEscape(c.ID), "order buy new add grow scale worker", true}.offer(c.Name),
-		handWritten{"cluster workers --group", OrderAction, "Keep a group of workers…", "Keep a group of workers in %s", at + "workers?new=true", "pool scale count replace", runs}.offer(c.Name),
-		handWritten{"cluster backup drill", "note-drill", "Test a restore…", "Restore test of %s", at + "restore-test", "drill check verify backup", runs}.offer(c.Name),
-		handWritten{"cluster bootstrap", "bootstrap-cluster", "Start etcd…", "Start etcd of %s", at + "bootstrap", "bootstrap", !runs}.offer(c.Name),
-		handWritten{"cluster endpoint", "set-cluster-endpoint", "Change the endpoint…", "Change the endpoint of %s", at + "endpoint", "address api dns load balancer", true}.offer(c.Name),
-		handWritten{"cluster firewall on", "set-firewall", "Set the firewall…", "Set the firewall of %s", at + "firewall/on", "switch on change open close ports", true}.offer(c.Name),
-		handWritten{"cluster adopt", "adopt-nodes", "Take over running nodes…", "Take over the nodes of %s", at + "adopt", "adopt import", true}.offer(c.Name),
-		handWritten{"cluster delete", "delete-cluster", "Delete the cluster…", "Delete %s", at + "delete", "remove forget destroy", true}.offer(c.Name).losingData(),
+		handWritten{"cluster workers --group", OrderAction, "Create node pool…", "Create a node pool in %s", at + "workers?new=true", "keep group workers scale count replace auto-repair", runs}.offer(c.Name),
+		handWritten{"cluster backup drill", "note-drill", "Test restore…", "Restore test of %s", at + "restore-test", "drill check verify backup", runs}.offer(c.Name),
+		handWritten{"cluster bootstrap", "bootstrap-cluster", "Bootstrap etcd…", "Bootstrap etcd of %s", at + "bootstrap", "start", !runs}.offer(c.Name),
+		handWritten{"cluster endpoint", "set-cluster-endpoint", "Change endpoint…", "Change the endpoint of %s", at + "endpoint", "address api dns load balancer", true}.offer(c.Name),
+		handWritten{"cluster firewall on", "set-firewall", "Configure firewall…", "Configure the firewall of %s", at + "firewall/on", "enable set switch on change open close ports", true}.offer(c.Name),
+		handWritten{"cluster adopt", "adopt-nodes", "Adopt nodes…", "Adopt the nodes of %s", at + "adopt", "take over running import", true}.offer(c.Name),
+		handWritten{"cluster delete", "delete-cluster", "Delete cluster…", "Delete %s", at + "delete", "remove forget destroy", true}.offer(c.Name).losingData(),
 	)
 }
 

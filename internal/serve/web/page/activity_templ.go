@@ -5,8 +5,10 @@ package page
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import "github.com/a-h/templ"
-import templruntime "github.com/a-h/templ/runtime"
+import (
+	"github.com/a-h/templ"
+	templruntime "github.com/a-h/templ/runtime"
+)
 
 import "cmp"
 
@@ -32,7 +34,7 @@ func badgeLink(b Badge) templ.Component {
 			templ_7745c5c3_Var1 = templ.NopComponent
 		}
 		ctx = templ.ClearChildren(ctx)
-		var templ_7745c5c3_Var2 = []any{"running", string(b.Tone)}
+		templ_7745c5c3_Var2 := []any{"running", string(b.Tone)}
 		templ_7745c5c3_Err = templ.RenderCSSItems(ctx, templ_7745c5c3_Buffer, templ_7745c5c3_Var2...)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
@@ -163,7 +165,7 @@ func activityDrawer() templ.Component {
 			templ_7745c5c3_Var9 = templ.NopComponent
 		}
 		ctx = templ.ClearChildren(ctx)
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 11, "<dialog id=\"drawer\" class=\"drawer\" aria-labelledby=\"drawer-title\"><div class=\"drawer-head\"><h2 id=\"drawer-title\">What is running</h2><form method=\"dialog\"><button class=\"quiet\">Close</button></form></div><div id=\"drawer-list\"></div></dialog>")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 11, "<dialog id=\"drawer\" class=\"drawer\" aria-labelledby=\"drawer-title\"><div class=\"drawer-head\"><h2 id=\"drawer-title\">Active operations</h2><form method=\"dialog\"><button class=\"quiet\">Close</button></form></div><div id=\"drawer-list\"></div></dialog>")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}

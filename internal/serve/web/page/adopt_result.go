@@ -37,11 +37,11 @@ func (a AdoptResult) Heading() string {
 	}
 	switch {
 	case !a.Queried:
-		return "What its machine config says"
+		return "Machine config import"
 	case a.DryRun:
-		return "Not taken over yet"
+		return "Not adopted yet"
 	case len(a.Nodes) == 0:
-		return fmt.Sprintf("None of %s runs as a node of this cluster", fleet.FormatCount(a.UnreachableCount, "server"))
+		return fmt.Sprintf("No nodes of this cluster found on %s", fleet.FormatCount(a.UnreachableCount, "server"))
 	}
-	return "Taken over: " + fleet.FormatCount(adopted, "node")
+	return "Adopted " + fleet.FormatCount(adopted, "node")
 }

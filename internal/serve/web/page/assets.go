@@ -111,7 +111,7 @@ func (a Assets) hashedURL(name string) string {
 func (s *Site) ServeAsset(w http.ResponseWriter, r *http.Request) error {
 	f, ok := s.Assets.files[r.PathValue("file")]
 	if !ok {
-		return fleet.Errorf(fleet.NotFound, "there is no file %s", r.URL.Path)
+		return fleet.Errorf(fleet.NotFound, "file %s not found", r.URL.Path)
 	}
 	h := w.Header()
 	h.Set("Content-Type", f.contentType)

@@ -3,6 +3,7 @@ package page
 import (
 	"context"
 	"slices"
+	"strconv"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/condition"
@@ -48,13 +49,14 @@ func newBadge(causes []condition.Cause, activity Activity) Badge {
 	case len(down) > 1:
 		return Badge{Tone: Broken, Text: fleet.FormatCount(len(down), "cluster") + " are down", Href: "/", TitleMark: "✕ "}
 	case activity.Asking > 0:
-		return Badge{Tone: Attention, Text: fleet.FormatCount(activity.Asking, "question"), Href: activeURL, TitleMark: "! "}
+		text := strconv.Itoa(activity.Asking) + fleet.Plural(activity.Asking, " needs input", " need input")
+		return Badge{Tone: Attention, Text: text, Href: activeURL, TitleMark: "! "}
 	case noEndpoint >= 0:
 		return Badge{Tone: Broken, Text: "Endpoint down", Href: "/clusters/" + causes[noEndpoint].ClusterID, TitleMark: "✕ "}
 	case activity.Active > 0:
 		return Badge{Tone: Working, Text: fleet.FormatCount(activity.Active, "operation") + " running", Href: activeURL, TitleMark: "↻ "}
 	}
-	return Badge{Text: "Nothing running", Href: activeURL}
+	return Badge{Text: "No active operations", Href: activeURL}
 }
 
 // downClusters returns the ID and name of each cluster that is down, even if a remedy is running.

@@ -5,8 +5,10 @@ package page
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import "github.com/a-h/templ"
-import templruntime "github.com/a-h/templ/runtime"
+import (
+	"github.com/a-h/templ"
+	templruntime "github.com/a-h/templ/runtime"
+)
 
 import (
 	"strconv"
@@ -48,7 +50,7 @@ func causeCards(all []condition.Cause, ownClusterID string) templ.Component {
 			templ_7745c5c3_Var1 = templ.NopComponent
 		}
 		ctx = templ.ClearChildren(ctx)
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 1, "<section id=\"causes\" class=\"causes\" aria-label=\"Needs you\"")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 1, "<section id=\"causes\" class=\"causes\" aria-label=\"Needs attention\"")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -98,9 +100,9 @@ func causeCards(all []condition.Cause, ownClusterID string) templ.Component {
 					return templ_7745c5c3_Err
 				}
 				var templ_7745c5c3_Var3 string
-				templ_7745c5c3_Var3, templ_7745c5c3_Err = templ.JoinStringErrs(fleet.FormatCount(len(all)-maxCauses, "less urgent cause"))
+				templ_7745c5c3_Var3, templ_7745c5c3_Err = templ.JoinStringErrs(fleet.FormatCount(len(all)-maxCauses, "less urgent problem"))
 				if templ_7745c5c3_Err != nil {
-					return templ.Error{Err: templ_7745c5c3_Err, FileName: `page/cause.templ`, Line: 36, Col: 94}
+					return templ.Error{Err: templ_7745c5c3_Err, FileName: `page/cause.templ`, Line: 36, Col: 96}
 				}
 				_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var3))
 				if templ_7745c5c3_Err != nil {
@@ -147,7 +149,7 @@ func causeCard(c condition.Cause, ownClusterID string) templ.Component {
 		}
 		ctx = templ.ClearChildren(ctx)
 		showImpact := c.ClusterID != ownClusterID || c.IsEndpointDown()
-		var templ_7745c5c3_Var5 = []any{"cause", string(c.Level)}
+		templ_7745c5c3_Var5 := []any{"cause", string(c.Level)}
 		templ_7745c5c3_Err = templ.RenderCSSItems(ctx, templ_7745c5c3_Buffer, templ_7745c5c3_Var5...)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
@@ -281,11 +283,11 @@ func causeCard(c condition.Cause, ownClusterID string) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		}
-		templ_7745c5c3_Err = noteFold(c.ID, "What follows", c.Effects).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = noteFold(c.ID, "Symptoms", c.Effects).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = noteFold(c.ID, "Just before", c.Before).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = noteFold(c.ID, "Recent changes", c.Before).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -401,7 +403,7 @@ func firstRemedy(c condition.Cause) templ.Component {
 		ctx = templ.ClearChildren(ctx)
 		remedy := c.Remedies[0]
 		if ask := whomToAskToAnswer(ctx, c); ask != "" {
-			templ_7745c5c3_Err = LinkButton("/operations/"+remedy.Target, "Show the question", false).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = LinkButton("/operations/"+remedy.Target, "View prompt", false).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -569,7 +571,7 @@ func retryForm(remedy condition.Remedy, primary bool) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		}
-		var templ_7745c5c3_Var23 = []any{templ.KV("primary", primary)}
+		templ_7745c5c3_Var23 := []any{templ.KV("primary", primary)}
 		templ_7745c5c3_Err = templ.RenderCSSItems(ctx, templ_7745c5c3_Buffer, templ_7745c5c3_Var23...)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
@@ -642,7 +644,7 @@ func remedyFold(group string, remedies []condition.Remedy) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 44, "\"><summary>Other ways</summary><ul class=\"ways\">")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 44, "\"><summary>Other options</summary><ul class=\"ways\">")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}

@@ -1,6 +1,7 @@
 package page
 
 import (
+	"cmp"
 	"net/url"
 	"strings"
 )
@@ -23,13 +24,16 @@ func ShellQuote(word string) string {
 	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }
 
+// renamedFlags maps the query parameters whose CLI flag has another name.
+var renamedFlags = map[string]string{"person": "user", "way": "source"}
+
 // FilteredListCommands returns the commands that list the same rows as a filtered page. In each filter option, Value is the parameter's
 // name and Name is its value.
 func FilteredListCommands(label, cli, api string, filter ...Option) []Command {
 	q := url.Values{}
 	for _, f := range filter {
 		if f.Name != "" {
-			cli += " --" + f.Value + " " + ShellQuote(f.Name)
+			cli += " --" + cmp.Or(renamedFlags[f.Value], f.Value) + " " + ShellQuote(f.Name)
 			q.Set(f.Value, f.Name)
 		}
 	}

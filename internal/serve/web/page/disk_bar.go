@@ -15,8 +15,8 @@ type SegmentKind string
 
 func (k SegmentKind) Title() string {
 	return map[SegmentKind]string{
-		segmentTalos: "Talos", segmentBoot: "boots", segmentData: "file system", segmentMember: "member of an array, volume or pool",
-		segmentOther: "contents not known", segmentFree: "free",
+		segmentTalos: "Talos", segmentBoot: "boot", segmentData: "file system", segmentMember: "member of an array, volume or pool",
+		segmentOther: "unknown contents", segmentFree: "free",
 	}[k]
 }
 

@@ -2,6 +2,7 @@ package page
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/csv"
 	"encoding/json"
 	"net/http"
@@ -17,18 +18,22 @@ import (
 // Sheet is a page's table for export. It holds all rows that match the filter, without pagination.
 type Sheet struct {
 	Name         string // file name without extension
+	Title        string // replaces Name in the footer; optional
 	NoFooterLink bool   // the page shows no table, so its footer offers no export
 	Columns      []string
 	Rows         [][]string // each as long as Columns
 }
 
-// canExport reports whether the page has a table with rows.
-func (v View) canExport() bool {
+// exportName returns the name of the table that the footer offers, or "" if the page has none with rows.
+func (v View) exportName() string {
 	if v.Sheet == nil {
-		return false
+		return ""
 	}
 	s, err := v.Sheet()
-	return err == nil && len(s.Rows) > 0 && !s.NoFooterLink
+	if err != nil || len(s.Rows) == 0 || s.NoFooterLink {
+		return ""
+	}
+	return cmp.Or(s.Title, s.Name)
 }
 
 // ExportFormat returns the requested export format, or "" for a normal page. Loaders read all rows for an export.
@@ -69,7 +74,7 @@ func (s *Site) serveExport(w http.ResponseWriter, v View, format string) error {
 			return err
 		}
 	default:
-		return fleet.Errorf(fleet.Invalid, "tables are exported as csv or json, not as %s", format)
+		return fleet.Errorf(fleet.Invalid, "the export format must be csv or json, not %s", format)
 	}
 
 	w.Header().Set("Content-Type", contentType)

@@ -22,7 +22,7 @@ func NewFailure(r *http.Request, err error) Failure {
 	kind := fleet.KindOf(err)
 	f := Failure{Title: failureTitle(kind), Notice: RequestNotice(r, err), Advice: failureAdvice(kind), List: sectionForPath(r.URL.Path)}
 	if kind == fleet.Internal {
-		f.Advice += " It is the line of " + FormatClock(time.Now()) + " UTC with path " + r.URL.Path + "."
+		f.Advice += " See the entry at " + FormatClock(time.Now()) + " UTC with path " + r.URL.Path + "."
 	}
 	if kind == fleet.Forbidden {
 		f.Notice.Hint = fleet.Capitalize(f.Notice.Hint)
@@ -56,33 +56,33 @@ func failureTitle(kind fleet.Kind) string {
 	case fleet.NotFound:
 		return "Not found"
 	case fleet.Conflict:
-		return "Something changed meanwhile"
+		return "Conflict"
 	case fleet.Forbidden:
-		return "Not allowed"
+		return "Permission denied"
 	case fleet.Refused:
-		return "Refused, because it would do harm"
+		return "Blocked by a safety check"
 	case fleet.Unavailable:
-		return "No answer"
+		return "Unavailable"
 	case fleet.Exhausted:
-		return "Too much at once"
+		return "Too many requests"
 	case fleet.Internal:
-		return "A bug in Talos Manager"
+		return "Internal error"
 	}
-	return "Not done"
+	return "Request failed"
 }
 
 func failureAdvice(kind fleet.Kind) string {
 	switch kind {
 	case fleet.NotFound:
-		return "It may have been removed or renamed meanwhile."
+		return "It may have been removed or renamed."
 	case fleet.Conflict:
-		return "Nothing was changed. Look at the present state, then do it again if you still want it."
+		return "Nothing was changed. Review the current state, then try again."
 	case fleet.Unavailable:
 		return "Nothing was lost: running operations continue. Try again in a moment."
 	case fleet.Exhausted:
 		return "Nothing was lost. Try again in a moment."
 	case fleet.Internal:
-		return "What was saved before stays saved. The log of Talos Manager says more."
+		return "This is a bug. Previously saved data is intact, and the manager’s log has details."
 	}
 	return "Nothing was changed."
 }

@@ -21,7 +21,7 @@ type FileParts []fleet.FilePart
 func (parts FileParts) Note(ownerID, path string) FileNote {
 	for _, p := range parts {
 		if p.OwnerID == ownerID && p.Part == path {
-			return FileNote(fmt.Sprintf("From %s, line %d. The next apply of the files undoes a change made here%s.", p.File, p.Line, secretException(p)))
+			return FileNote(fmt.Sprintf("Managed by %s, line %d. The next apply reverts changes made here%s.", p.File, p.Line, secretException(p)))
 		}
 	}
 	return ""
@@ -52,14 +52,14 @@ func (parts FileParts) ListNote(ownerID, list string) FileNote {
 	if len(names) == 1 {
 		pronoun = "it"
 	}
-	return FileNote(fmt.Sprintf("From %s, line %d: %s. The next apply of the files undoes a change to %s%s.",
+	return FileNote(fmt.Sprintf("Managed by %s, line %d: %s. The next apply reverts changes to %s%s.",
 		first.File, first.Line, fleet.JoinTruncated(names, maxFileNoteNames), pronoun, exception))
 }
 
 // secretException qualifies the note of a part that can hold a secret: an apply keeps a value that no Secrets document has.
 func secretException(p fleet.FilePart) string {
 	if p.Secret || p.Kind == "Account" || p.Kind == "Notifier" || p.Part == "backups" {
-		return ", except to a secret that the files only name"
+		return ", except to secrets that the files only reference"
 	}
 	return ""
 }

@@ -7,19 +7,19 @@ import (
 
 // FrameData holds the data for the layout around a page's content.
 type FrameData struct {
-	Title     string
-	Section   string
-	Crumbs    []Crumb
-	Actor     string // "" if not logged in, which hides the sidebar
-	Version   string
-	Theme     string // light, dark or ""
-	Address   string // URL of this page
-	Stream    string // URL of the live updates; "" if none
-	Badge     Badge
-	Assets    Assets
-	CanExport bool
-	Commands  []Command // CLI and REST equivalents
-	Scripts   []string  // URLs of page-specific scripts
+	Title    string
+	Section  string
+	Crumbs   []Crumb
+	Actor    string // "" if not logged in, which hides the sidebar
+	Version  string
+	Theme    string // light, dark or ""
+	Address  string // URL of this page
+	Stream   string // URL of the live updates; "" if none
+	Badge    Badge
+	Assets   Assets
+	Export   string    // see View.exportName
+	Commands []Command // CLI and REST equivalents
+	Scripts  []string  // URLs of page-specific scripts
 }
 
 // Section is an entry of the sidebar. Pressing g and then Key opens it.
@@ -51,18 +51,18 @@ type shortcut struct{ Keys, Description string }
 
 func shortcuts(ctx context.Context) []shortcut {
 	all := []shortcut{
-		{"/", "Search, or type what to do; also Ctrl K"},
+		{"/", "Search or run a command (also Ctrl K)"},
 		{"j", "Next row"},
 		{"k", "Previous row"},
-		{"x", "Select the row; with Shift, all rows between"},
+		{"x", "Select the row; with Shift, a range"},
 		{"Enter", "Open the row"},
-		{"m", "Menu of the row"},
+		{"m", "Row actions"},
 		{"f", "Filter the table"},
-		{"r", "What is running"},
-		{"?", "These keys"},
+		{"r", "Active operations"},
+		{"?", "Keyboard shortcuts"},
 	}
 	for _, s := range openSections(ctx) {
-		all = append(all, shortcut{"g " + s.Key, "To " + s.Name})
+		all = append(all, shortcut{"g " + s.Key, "Go to " + s.Name})
 	}
 	return all
 }

@@ -155,7 +155,7 @@ func tryCheck(ctx context.Context, check func(context.Context) error) (out verdi
 	caller := *rights.CallerOf(ctx)
 	caller.Refuse = func(_ context.Context, need rights.Level, clusterID string) error {
 		out.missing = rights.Binding{Level: need, ClusterID: clusterID}
-		return fleet.Errorf(fleet.Forbidden, "this needs the role %s", need)
+		return fleet.Errorf(fleet.Forbidden, "this requires the role %s", need)
 	}
 	out.err = check(rights.WithCaller(ctx, &caller))
 	return out
@@ -178,9 +178,9 @@ func (m *memo) describe(ctx context.Context, result verdict) string {
 			return b.Includes(need.Level)
 		})
 		if hasItInACluster && need.ClusterID == rights.Everywhere {
-			role += " everywhere"
+			role += " globally"
 		}
-		text := "This needs the role " + role + "."
+		text := "This requires the role " + role + "."
 		if people, err := m.site.Store.PeopleWith(ctx, need.Level, need.ClusterID); err == nil && len(people) > 0 {
 			text += " Ask " + fleet.JoinOr(people[:min(len(people), maxPeopleToAsk)]) + "."
 		}

@@ -94,14 +94,14 @@ func TakeFlash(w http.ResponseWriter, r *http.Request) string {
 	return string(text)
 }
 
-var errNotConfirmed = errors.New("its name was not typed")
+var errNotConfirmed = errors.New("confirmation required")
 
 // CheckConfirmation returns an error unless the user typed name into the form's confirm field. It guards destructive actions.
 func CheckConfirmation(r *http.Request, what, name string) error {
 	if r.PostFormValue("confirm") == name {
 		return nil
 	}
-	return fleet.Errorf(fleet.Invalid, "%s: %w", what, errNotConfirmed).WithHint("type %s into the field to continue", name)
+	return fleet.Errorf(fleet.Invalid, "%s: %w", what, errNotConfirmed).WithHint("type %s to confirm", name)
 }
 
 // SummarizeRejections combines the errors of a bulk action into one, which also counts the servers that succeeded. problems must

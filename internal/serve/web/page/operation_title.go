@@ -41,7 +41,7 @@ func (s *Site) LoadOperationTitle(ctx context.Context, id, kind, server, cluster
 	_ = json.Unmarshal(input, &options) // without options, the plain title is right
 
 	if options.State == "on" || options.State == "off" {
-		return "Switch " + options.State + " " + server, nil
+		return "Power " + options.State + " " + server, nil
 	}
 	if version := options.Talos + options.To; strings.HasPrefix(version, "v") {
 		return title + " to " + version, nil

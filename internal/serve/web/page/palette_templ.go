@@ -5,8 +5,10 @@ package page
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import "github.com/a-h/templ"
-import templruntime "github.com/a-h/templ/runtime"
+import (
+	"github.com/a-h/templ"
+	templruntime "github.com/a-h/templ/runtime"
+)
 
 // commandPalette is the search dialog on every page. A script opens it; without scripts, its link leads to the search page.
 func commandPalette(address string) templ.Component {
@@ -30,7 +32,7 @@ func commandPalette(address string) templ.Component {
 			templ_7745c5c3_Var1 = templ.NopComponent
 		}
 		ctx = templ.ClearChildren(ctx)
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 1, "<dialog id=\"palette\" class=\"palette\" aria-label=\"Search and commands\"><form role=\"search\" method=\"get\" action=\"/search\" id=\"palette-form\"><label for=\"palette-words\" class=\"visually-hidden\">Search, or type what to do</label> <input id=\"palette-words\" type=\"text\" enterkeyhint=\"search\" name=\"q\" role=\"combobox\" aria-expanded=\"true\" aria-autocomplete=\"list\" aria-controls=\"palette-hits\" placeholder=\"Search, or type what to do: upgrade prod, why is db-1 red\" autocomplete=\"off\" autocapitalize=\"off\" spellcheck=\"false\"></form><form id=\"palette-do\" method=\"post\" hidden><input type=\"hidden\" id=\"palette-next\" name=\"next\" value=\"")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 1, "<dialog id=\"palette\" class=\"palette\" aria-label=\"Search and commands\"><form role=\"search\" method=\"get\" action=\"/search\" id=\"palette-form\"><label for=\"palette-words\" class=\"visually-hidden\">Search or run a command</label> <input id=\"palette-words\" type=\"text\" enterkeyhint=\"search\" name=\"q\" role=\"combobox\" aria-expanded=\"true\" aria-autocomplete=\"list\" aria-controls=\"palette-hits\" placeholder=\"Search or run a command: upgrade prod, why is db-1 red\" autocomplete=\"off\" autocapitalize=\"off\" spellcheck=\"false\"></form><form id=\"palette-do\" method=\"post\" hidden><input type=\"hidden\" id=\"palette-next\" name=\"next\" value=\"")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -43,7 +45,7 @@ func commandPalette(address string) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 2, "\"></form><div id=\"palette-hits\" class=\"hits\" role=\"listbox\" aria-label=\"What was found\"></div><p class=\"palette-foot hint\" id=\"palette-said\" role=\"status\"></p></dialog>")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 2, "\"></form><div id=\"palette-hits\" class=\"hits\" role=\"listbox\" aria-label=\"Results\"></div><p class=\"palette-foot hint\" id=\"palette-said\" role=\"status\"></p></dialog>")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}

@@ -10,7 +10,7 @@ import (
 func ReadNewPassword(r *http.Request) (string, error) {
 	password := r.PostFormValue("new-password")
 	if password != r.PostFormValue("repeated-password") {
-		return "", fleet.Errorf(fleet.Invalid, "the two new passwords differ").WithHint("type the same one into both fields")
+		return "", fleet.Errorf(fleet.Invalid, "the passwords do not match").WithHint("enter the same password in both fields")
 	}
 	return password, nil
 }

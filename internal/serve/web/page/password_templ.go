@@ -5,8 +5,10 @@ package page
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import "github.com/a-h/templ"
-import templruntime "github.com/a-h/templ/runtime"
+import (
+	"github.com/a-h/templ"
+	templruntime "github.com/a-h/templ/runtime"
+)
 
 import "fmt"
 
@@ -51,12 +53,12 @@ func NewPasswordFields(form, person string, minLength int) templ.Component {
 		}
 		templ_7745c5c3_Err = TextField(Field{
 			Form: form, Name: "new-password", Label: "New password", InputType: "password", Required: true,
-			Hint: fmt.Sprintf("At least %d characters, of any kind.", minLength),
+			Hint: fmt.Sprintf("At least %d characters.", minLength),
 		}).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = TextField(Field{Form: form, Name: "repeated-password", Label: "The new password again", InputType: "password", Required: true}).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = TextField(Field{Form: form, Name: "repeated-password", Label: "Confirm new password", InputType: "password", Required: true}).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}

@@ -106,7 +106,7 @@ func actionOfRemedy(remedy fleet.Remedy) (Action, bool) {
 
 	a := offers[i].Action
 	if command == "server install" && slices.Contains(remedy.Args, "--delivery") {
-		a.Title, a.Href = "Install again, and send the config", WithQuery("/install/plan", url.Values{
+		a.Title, a.Href = "Reinstall and push the config", WithQuery("/install/plan", url.Values{
 			"server": {remedy.Target}, "delivery": {string(fleet.Push)}, "staticNetwork": {TrueOrEmpty(slices.Contains(remedy.Args, "--static-network"))},
 		})
 	}
@@ -138,48 +138,48 @@ func remedyPage(remedy fleet.Remedy) Option {
 	case "server install":
 		return Option{"/install", "Install Talos…"}
 	case "server show", "server assign", "server rescue":
-		return Option{server, "To " + cmp.Or(remedy.Target, "the servers")}
+		return Option{server, "View " + cmp.Or(remedy.Target, "servers")}
 	case "server list":
 		if len(remedy.Args) == 2 && remedy.Args[0] == "--problem" {
-			return Option{"/servers?problem=" + url.QueryEscape(remedy.Args[1]), "To the servers"}
+			return Option{"/servers?problem=" + url.QueryEscape(remedy.Args[1]), "View servers"}
 		}
-		return Option{"/servers", "To the servers"}
+		return Option{"/servers", "View servers"}
 	case "node service", "node services":
-		return Option{server + "/services", "To the services"}
+		return Option{server + "/services", "View services"}
 	case "server sync", "account check", "account rotate":
-		return Option{"/accounts", "To the accounts"}
+		return Option{"/accounts", "View providers"}
 	case "cluster health", "cluster show":
-		return Option{cluster, "To " + cmp.Or(remedy.Target, "the clusters")}
+		return Option{cluster, "View " + cmp.Or(remedy.Target, "clusters")}
 	case "cluster create":
-		return Option{"/clusters", "To the clusters"}
+		return Option{"/clusters", "View clusters"}
 	case "cluster adopt":
-		return Option{"/clusters/adopt", "Take over a running cluster…"}
+		return Option{"/clusters/adopt", "Adopt cluster…"}
 	case "cluster update":
-		return Option{cluster + "/settings", "Change the cluster…"}
+		return Option{cluster + "/settings", "Edit cluster…"}
 	case "etcd status", "etcd members", "etcd alarms", "etcd remove":
-		return Option{cluster + "/settings#cluster-etcd", "To the members of etcd"}
+		return Option{cluster + "/settings#cluster-etcd", "View etcd members"}
 	case "cluster firewall":
 		return firewallRemedyPage(remedy)
 	case "cluster backup plan", "cluster backup list":
-		return Option{cluster + "/backups", "To the backups"}
+		return Option{cluster + "/backups", "View backups"}
 	case "schematic create":
-		return Option{"/schematics/new", "Make a schematic…"}
+		return Option{"/schematics/new", "Create a schematic…"}
 	case "schematic show", "schematic extensions":
-		return Option{"/schematics", "To the schematics"}
+		return Option{"/schematics", "View schematics"}
 	case "recipe apply":
-		return Option{recipeURL(remedy), "Use the recipe…"}
+		return Option{recipeURL(remedy), "Use recipe…"}
 	case "config list":
-		return Option{"/configs", "To the configs"}
+		return Option{"/configs", "View configs"}
 	case "config modernise":
-		return Option{"/modernise", "Update old patches…"}
+		return Option{"/modernise", "Migrate patches…"}
 	case "ssh-key show":
-		return Option{"/accounts#ssh-key", "Show the public key"}
+		return Option{"/accounts#ssh-key", "View public key"}
 	case "operation skip":
 		return Option{"/operations/" + remedy.Target + "#at-skip", "Skip this step…"}
 	case "operation approve", "operation show", "operation retry", "operation cancel":
-		return Option{"/operations/" + remedy.Target, "To that operation"}
+		return Option{"/operations/" + remedy.Target, "View operation"}
 	case "operation list":
-		return Option{"/operations", "To the operations"}
+		return Option{"/operations", "View operations"}
 	}
 
 	return cloudRemedyPage(remedy)

@@ -29,12 +29,12 @@ func cloudRemedyPage(remedy fleet.Remedy) Option {
 	case "server create", "server types":
 		return Option{WithQuery(CreateServersPath, url.Values{"cluster": parseFlags(remedy.Args)["cluster"]}), "Create Cloud servers…"}
 	case "server orders":
-		return Option{OrdersPath, "See the orders"}
+		return Option{OrdersPath, "View orders"}
 	case "account leftovers":
-		return Option{LeftoversURL, "See what is left over"}
+		return Option{LeftoversURL, "View orphaned resources"}
 	case "cluster workers":
 		if remedy.Target != "" {
-			return Option{GroupURL(remedy.Target, parseFlags(remedy.Args)), "Change the group…"}
+			return Option{GroupURL(remedy.Target, parseFlags(remedy.Args)), "Edit node pool…"}
 		}
 	}
 	return Option{}

@@ -13,13 +13,13 @@ func firewallRemedyPage(remedy fleet.Remedy) Option {
 	address := "/clusters/" + url.PathEscape(remedy.Target) + "/firewall"
 	switch {
 	case remedy.Target == "":
-		return Option{"/clusters", "To the clusters"}
+		return Option{"/clusters", "View clusters"}
 	case slices.Contains(remedy.Args, "off"):
-		return Option{address + "/off", "Switch off the firewall…"}
+		return Option{address + "/off", "Disable firewall…"}
 	case !slices.Contains(remedy.Args, "on"):
-		return Option{address, "To the firewall"}
+		return Option{address, "View firewall"}
 	}
-	return Option{WithQuery(address+"/on", parseFlags(remedy.Args)), "Set the firewall…"}
+	return Option{WithQuery(address+"/on", parseFlags(remedy.Args)), "Configure firewall…"}
 }
 
 // parseFlags returns the flags of a command by name. A flag without a value is "true".

@@ -33,7 +33,7 @@ func (r RequestForm) input(f field.Field) Field {
 		Placeholder: f.Tag.Get("placeholder"), Options: r.Options[f.Name],
 	}
 	if f.Kind == reflect.Slice {
-		input.Hint += " Separate them with commas."
+		input.Hint += " Comma-separated."
 	}
 	if f.Tag.Get("writeOnly") == "true" {
 		input.InputType = "password"

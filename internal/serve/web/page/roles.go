@@ -20,7 +20,7 @@ type RoleForm struct {
 
 // roleField offers the roles that the caller has in some cluster.
 func (f RoleForm) roleField(ctx context.Context) Field {
-	input := Field{Form: f.Form, Name: "role", Label: "Role"}
+	input := Field{Form: f.Form, Name: "role", Label: "Role", Hint: "Readers view. Operators also run routine operations, such as reboots. Administrators can change everything."}
 	if f.NoRole != "" {
 		input.Options = []Option{{Value: "", Name: f.NoRole}}
 	}
@@ -55,11 +55,11 @@ func ReadRoles(form url.Values) ([]client.RoleBinding, error) {
 	role, clusters, secrets := form.Get("role"), form["cluster"], form.Get("secrets") == "true"
 	switch {
 	case slices.Contains(clusters, ""):
-		return nil, fleet.Errorf(fleet.Invalid, "the name of a cluster is empty")
+		return nil, fleet.Errorf(fleet.Invalid, "a cluster name is empty")
 	case role != "":
 		return client.BindRole(role, secrets, clusters...), nil
 	case secrets || len(clusters) > 0:
-		return nil, AtField("role", fleet.Errorf(fleet.Invalid, "clusters and secrets need a role").WithHint("choose one"))
+		return nil, AtField("role", fleet.Errorf(fleet.Invalid, "access to clusters or secrets requires a role").WithHint("choose one"))
 	}
 	return nil, nil
 }

@@ -5,8 +5,10 @@ package page
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import "github.com/a-h/templ"
-import templruntime "github.com/a-h/templ/runtime"
+import (
+	"github.com/a-h/templ"
+	templruntime "github.com/a-h/templ/runtime"
+)
 
 // RoleFields renders the inputs of a role, inside a form of class "stack". It offers only what the caller could give.
 func RoleFields(f RoleForm) templ.Component {
@@ -48,7 +50,7 @@ func RoleFields(f RoleForm) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 2, "\"><legend>Only in these clusters</legend><div class=\"row\">")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 2, "\"><legend>Limit to clusters</legend><div class=\"row\">")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -98,7 +100,7 @@ func RoleFields(f RoleForm) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = FieldHint(Field{Form: f.Form, Name: "cluster", Hint: "Without a tick, the role counts everywhere."}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = FieldHint(Field{Form: f.Form, Name: "cluster", Hint: "If none is selected, the role applies globally."}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -108,7 +110,7 @@ func RoleFields(f RoleForm) templ.Component {
 			}
 		}
 		if f.mayGiveSecrets(ctx) {
-			templ_7745c5c3_Err = CheckField(Field{Form: f.Form, Name: "secrets", Label: "May read secrets", Hint: "Keys, backups, and the secrets in machine configs."}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = CheckField(Field{Form: f.Form, Name: "secrets", Label: "Permission to read secrets", Hint: "Keys, backups, and the secrets in machine configs."}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}

@@ -13,9 +13,9 @@ type Tab struct{ Path, Name string }
 func tabsOfSection(section, address string) []Tab {
 	switch {
 	case section == "/settings":
-		return []Tab{{"/settings", "General"}, {"/accounts", "Accounts"}, {"/notifiers", "Alert channels"}, {"/people", "People"}, {"/tokens", "API tokens"}, {"/single-sign-on", "Single sign-on"}, {"/audit", "Audit log"}}
+		return []Tab{{"/settings", "General"}, {"/accounts", "Providers"}, {"/notifiers", "Alert channels"}, {"/people", "Users"}, {"/tokens", "API tokens"}, {"/single-sign-on", "Single sign-on"}, {"/audit", "Audit log"}}
 	case section == "/configs" && !strings.HasPrefix(address, "/configs/") && !strings.HasPrefix(address, "/layers/"):
-		return []Tab{{"/configs", "Configs"}, {"/recipes", "Recipes"}, {"/schematics", "Schematics"}, {"/rules", "Rules"}, {"/modernise", "Update old patches"}}
+		return []Tab{{"/configs", "Configs"}, {"/recipes", "Recipes"}, {"/schematics", "Schematics"}, {"/rules", "Rules"}, {"/modernise", "Migrate patches"}}
 	}
 	return nil
 }

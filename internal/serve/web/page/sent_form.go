@@ -169,7 +169,7 @@ func (s *Site) restoreForm(r *http.Request) (*http.Request, error) {
 	}
 	f, err := s.loadForm(r.Context(), id)
 	if fleet.KindOf(err) == fleet.NotFound && err != nil {
-		text := "This form was sent, or is older than a day. You see the page as it is now."
+		text := "This form was already submitted, or has expired. The page shows the current state."
 		return r.WithContext(withNotice(r.Context(), Notice{Tone: Ok, Text: text})), nil
 	}
 	if err != nil {
@@ -214,7 +214,7 @@ func (s *Site) restoreUnsavedForm(r *http.Request) (*http.Request, error) {
 	}
 	q.Set(savedParam, "yes")
 	f.id = ""
-	f.Notice = &Notice{Tone: Attention, Text: "What you wrote here is not saved yet.", Link: Option{r.URL.Path + "?" + q.Encode(), "Show what is saved"}}
+	f.Notice = &Notice{Tone: Attention, Text: "You have unsaved changes.", Link: Option{r.URL.Path + "?" + q.Encode(), "Show saved version"}}
 	return f.ApplyTo(r), nil
 }
 

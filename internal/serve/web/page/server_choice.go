@@ -51,7 +51,7 @@ func replaceServerName(address *url.URL, name, id string) (href string, replaced
 func RequestNotice(r *http.Request, err error) Notice {
 	n := ErrorNotice(err)
 	if n.Choices = serverChoices(r, err); len(n.Choices) > 0 {
-		n.Text, n.Hint = fmt.Sprintf("%s means more than one server", Quote(fleet.AmbiguityOf(err).Name)), ""
+		n.Text, n.Hint = fmt.Sprintf("%s matches more than one server", Quote(fleet.AmbiguityOf(err).Name)), ""
 	}
 	return n
 }

@@ -168,7 +168,7 @@ func (s *Site) loadFrameData(ctx context.Context, r *http.Request, v View) (Fram
 	f := FrameData{
 		Title: v.Title, Section: v.Section, Crumbs: v.Crumbs, Actor: access.Actor(ctx), Version: s.Version,
 		Theme: RequestTheme(r), Address: v.Address, Badge: badge, Assets: s.Assets,
-		CanExport: v.canExport(), Commands: v.Commands,
+		Export: v.exportName(), Commands: v.Commands,
 	}
 	if id := SentFormFrom(ctx).id; id != "" {
 		f.Address = URLWithFormID(f.Address, id)
@@ -223,7 +223,7 @@ func (s *Site) ServeError(w http.ResponseWriter, r *http.Request, err error) {
 
 // NotFound handles unknown addresses.
 func (s *Site) NotFound(_ http.ResponseWriter, r *http.Request) error {
-	return fleet.Errorf(fleet.NotFound, "there is no page %s", r.URL.Path)
+	return fleet.Errorf(fleet.NotFound, "page %s not found", r.URL.Path)
 }
 
 // themeCookie stores the colour scheme. It is not secret.

@@ -1,6 +1,7 @@
 package page
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -26,24 +27,37 @@ type Status struct {
 	Tone   Tone
 	Label  string // e.g. "Ready"
 	Detail string // e.g. "Waiting for the rescue system to answer SSH"; optional
+	Word   string // a condition's released name, for exports
 }
 
 // ConditionStatus converts a condition to a status. Callers show the condition's start time separately.
-func ConditionStatus(c condition.Condition) Status { return Status{c.Level, c.Word, c.Reason} }
+func ConditionStatus(c condition.Condition) Status {
+	return Status{Tone: c.Level, Label: condition.Label(c.Word), Detail: c.Reason, Word: c.Word}
+}
 
 func OperationStatus(op fleet.Operation) Status { return ConditionStatus(condition.OfOperation(op)) }
 
 func StepStatus(s fleet.OperationStep) Status {
 	switch {
 	case s.State == fleet.Pending:
-		return Status{"", "To do", ""}
+		return Status{Label: "Pending"}
 	case s.WasSkipped():
-		return Status{Skipped, "Skipped", ""}
+		return Status{Tone: Skipped, Label: "Skipped"}
 	}
 	return OperationStatus(fleet.Operation{State: s.State})
 }
 
 func KindTitle(kind string) string { return verb.ByKind(kind).Title }
+
+func StepTitle(name string) string { return fleet.Capitalize(verb.StepTitle(name)) }
+func QuoteStep(name string) string { return Quote(verb.StepTitle(name)) }
+
+// ValueTitle returns the label for a value of an API enum, such as an audit entry's source or a user's login.
+func ValueTitle(value string) string { return cmp.Or(valueTitles[value], fleet.Capitalize(value)) }
+
+var valueTitles = map[string]string{
+	"page": "Console", "api": "API", "command": "CLI", "password and code": "Password and 2FA", "switched off": "Disabled",
+}
 
 func PowerTitle(p fleet.Power) string {
 	switch p {
@@ -62,7 +76,7 @@ func ProviderTitle(p fleet.Provider) string {
 	case fleet.HetznerRobot:
 		return "Dedicated"
 	case fleet.Manual:
-		return "Added by hand"
+		return "Added manually"
 	}
 	return string(p)
 }
@@ -133,7 +147,10 @@ func FormatProgress(op fleet.Operation) string {
 		}
 		return strings.TrimSpace(fmt.Sprintf("%d %s", n, op.Unit))
 	}
-	if op.Total > 0 {
+	switch {
+	case op.Total > 0 && op.Unit != "bytes":
+		return fmt.Sprintf("%d of %s", op.Done, formatAmount(op.Total))
+	case op.Total > 0:
 		return fmt.Sprintf("%s of %s", formatAmount(op.Done), formatAmount(op.Total))
 	}
 	return formatAmount(op.Done)

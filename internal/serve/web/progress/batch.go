@@ -68,13 +68,13 @@ func InstallShare(op fleet.Operation) page.Share {
 	case op.State == fleet.Succeeded:
 		return page.Share{Tone: page.Ok, Label: "done"}
 	case op.State == fleet.Asking:
-		return page.Share{Tone: page.Attention, Label: "asking"}
+		return page.Share{Tone: page.Attention, Label: "awaiting input"}
 	case op.State.IsFinal():
-		return page.Share{Tone: page.Broken, Label: "stopped"}
+		return page.Share{Tone: page.Broken, Label: "failed"}
 	case RunData{Op: op}.hasLongWait(): // usually the account's API budget is exhausted
-		return page.Share{Label: "waiting for their turn"}
+		return page.Share{Label: "queued"}
 	}
-	return page.Share{Tone: page.Working, Label: "under way"}
+	return page.Share{Tone: page.Working, Label: "in progress"}
 }
 
 func (s *Site) SummarizeBatch(ctx context.Context, all []fleet.Operation) (batch BatchProgress, err error) {

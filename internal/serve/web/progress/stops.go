@@ -23,9 +23,9 @@ func DescribeRetry(op fleet.Operation) string {
 	case v.RetryHelp != "":
 		return v.RetryHelp
 	case v.RetryStep != "":
-		return "It begins once more at " + page.Quote(v.RetryStep) + "."
+		return "A retry restarts at " + page.QuoteStep(v.RetryStep) + "."
 	}
-	return "It continues at " + page.Quote(op.Step) + "; what was done before is not done again."
+	return "A retry resumes at " + page.QuoteStep(op.Step) + "; completed steps are not repeated."
 }
 
 // Recovery holds what a StopBox needs to let a person continue an operation, on any page.
@@ -75,25 +75,25 @@ func (d StopData) headline() string {
 	disk, erasesNode := findErasedNodeDisk(op.Question)
 	switch {
 	case op.State == fleet.Cancelled:
-		return "cancelled at " + page.Quote(op.Step)
+		return "cancelled at " + page.QuoteStep(op.Step)
 	case op.State == fleet.Failed && op.Cause.Code.String() != "":
 		return op.Cause.Code.String()
 	case op.State == fleet.Failed:
-		return "stopped at " + page.Quote(op.Step)
+		return "failed at " + page.QuoteStep(op.Step)
 	case verb.AwaitsApproval(op):
-		return "it waits for a second person"
+		return "awaiting approval"
 	case op.Question.IsDiskChoice():
-		return "on which disk should Talos be installed?"
+		return "choose the install disk"
 	case erasesNode:
-		return "disk " + disk.Disk.Name + " holds " + disk.Disk.Talos.String()
+		return "disk " + disk.Disk.Name + " contains " + disk.Disk.Talos.String()
 	case len(op.Question.Disks) > 0 && d.SharedAnswer == fleet.AnswerHide:
-		return "leftovers on other disks would be booted"
+		return "an old system on another disk would boot instead"
 	case op.Question.DestroysData():
-		return "data is lost if it continues"
+		return "continuing deletes data"
 	case len(op.Question.Disks) > 0:
-		return "the disk holds an empty Talos"
+		return "the disk contains an unconfigured Talos"
 	}
-	return "it asks before it continues"
+	return "needs confirmation"
 }
 
 // timeLabel returns the text that precedes the time of the stop.
@@ -101,11 +101,11 @@ func (d StopData) timeLabel() string {
 	op := d.Run.Op
 	switch {
 	case d.isQuestion():
-		return page.KindTitle(op.Kind) + " asked"
+		return page.KindTitle(op.Kind) + " requested input"
 	case d.IsGroup():
-		return page.KindTitle(op.Kind) + " first stopped"
+		return page.KindTitle(op.Kind) + " first failed"
 	case op.Cause.Code.String() != "":
-		return page.KindTitle(op.Kind) + " stopped at " + page.Quote(op.Step) + ","
+		return page.KindTitle(op.Kind) + " failed at " + page.QuoteStep(op.Step) + ","
 	}
 	return page.KindTitle(op.Kind) + ","
 }
@@ -148,17 +148,17 @@ func (d StopData) titleFor(servers string) string {
 	case op.State == fleet.Failed && op.Cause.Code.String() != "":
 		return servers + ": " + op.Cause.Code.String()
 	case op.State == fleet.Failed:
-		return page.KindTitle(op.Kind) + " stopped at " + page.Quote(op.Step) + " on " + servers
+		return page.KindTitle(op.Kind) + " failed at " + page.QuoteStep(op.Step) + " on " + servers
 	case verb.AwaitsApproval(op):
-		return page.KindTitle(op.Kind) + " waits for a second person on " + servers
+		return page.KindTitle(op.Kind) + " is awaiting approval on " + servers
 	case op.Question.IsDiskChoice():
-		return servers + " ask on which disk to install"
+		return servers + " need an install disk"
 	case d.SharedAnswer == fleet.AnswerHide:
-		return servers + " ask whether leftovers on other disks may be hidden"
+		return servers + " need confirmation to hide old systems on other disks"
 	case !op.Question.DestroysData():
-		return servers + " ask before they continue"
+		return servers + " need confirmation"
 	}
-	return servers + " ask before data is lost"
+	return servers + " need confirmation to delete data"
 }
 
 // describeSharedAnswer describes the effect of the shared answer on the server that q concerns.
@@ -166,7 +166,7 @@ func describeSharedAnswer(q fleet.Question) string {
 	switch q.BulkAnswer() {
 	case fleet.AnswerSmallest:
 		d := q.SmallestDisk()
-		return page.JoinNonEmpty(d.Disk.Name, fleet.FormatBytes(d.Disk.SizeBytes), d.Disk.Model, d.Name) + ": blank, nothing is lost"
+		return page.JoinNonEmpty(d.Disk.Name, fleet.FormatBytes(d.Disk.SizeBytes), d.Disk.Model, d.Name) + ": blank, no data is lost"
 	case fleet.AnswerHide:
 		var all []string
 		for _, d := range q.Disks {

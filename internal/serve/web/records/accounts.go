@@ -11,7 +11,7 @@ import (
 
 func AccountStatus(a fleet.Account) page.Status {
 	if a.Provider == fleet.Manual {
-		return page.Status{Tone: page.Ok, Label: "By hand", Detail: ""}
+		return page.Status{Tone: page.Ok, Label: "Manual", Detail: ""}
 	}
 	if a.Problem != "" {
 		return page.Status{Tone: page.Broken, Label: "Problem", Detail: a.Problem}
@@ -19,7 +19,7 @@ func AccountStatus(a fleet.Account) page.Status {
 	if a.SyncedAt.IsZero() {
 		return page.Status{Tone: page.Attention, Label: "Not synced", Detail: "Sync it to list its servers"}
 	}
-	return page.Status{Tone: page.Ok, Label: "Works", Detail: ""}
+	return page.Status{Tone: page.Ok, Label: "Connected", Detail: ""}
 }
 
 // ParseAccountForm reads a new account from r. It removes the secrets from the form, so that a rejected form does not show them again.

@@ -31,12 +31,12 @@ type AppSettings struct {
 
 // StorageSettings lists where data and secrets are stored.
 func (a AppSettings) StorageSettings() []Setting {
-	all := []Setting{{"Database", a.Database, "DATABASE_URL"}, {"Folder of its data", a.DataDir, "DATA_DIR"}}
-	seal := Setting{"Key that encrypts secrets", "set, not kept in a file here", "SEAL_KEY"}
+	all := []Setting{{"Database", a.Database, "DATABASE_URL"}, {"Data directory", a.DataDir, "DATA_DIR"}}
+	seal := Setting{"Seal key", "configured, not stored in a file", "SEAL_KEY"}
 	if a.SealKeyFile != "" {
-		seal.Value = "in the file " + a.SealKeyFile + ": back it up, apart from the database"
+		seal.Value = "in the file " + a.SealKeyFile + ": back it up separately from the database"
 	}
-	password := Setting{"Password of this page", "set, not kept in a file here", "BASIC_AUTH_PASSWORD"}
+	password := Setting{"Admin password", "configured, not stored in a file", "BASIC_AUTH_PASSWORD"}
 	if a.PasswordFile != "" {
 		password.Value = "generated, in the file " + a.PasswordFile
 	}
@@ -45,33 +45,33 @@ func (a AppSettings) StorageSettings() []Setting {
 
 // ImageSettings lists where Talos images come from.
 func (a AppSettings) ImageSettings() []Setting {
-	all := []Setting{{"Image factory", a.Factory, "FACTORY_URL"}}
+	all := []Setting{{"Image Factory", a.Factory, "FACTORY_URL"}}
 	for _, arch := range slices.Sorted(maps.Keys(a.Images)) {
 		if url := a.Images[arch]; url != "" {
-			all = append(all, Setting{"Image for " + string(arch) + " servers, instead of the factory’s", url, "TALOS_" + strings.ToUpper(string(arch)) + "_IMAGE_URL"})
+			all = append(all, Setting{"Custom image for " + string(arch) + " servers", url, "TALOS_" + strings.ToUpper(string(arch)) + "_IMAGE_URL"})
 		}
 	}
-	how := "Servers fetch images from the factory themselves, unless an install says otherwise"
+	how := "By default, servers download images from the Image Factory"
 	if a.ViaManager {
-		how = "Servers get images from the manager, which downloads each once"
+		how = "Servers download images from the manager’s cache"
 	}
-	return append(all, Setting{"Images for servers", how, "IMAGE_VIA_MANAGER"}, Setting{"Space for images", fleet.FormatBytes(a.ImageBytes), "IMAGE_CACHE_SIZE"})
+	return append(all, Setting{"Image source", how, "IMAGE_VIA_MANAGER"}, Setting{"Image cache size", fleet.FormatBytes(a.ImageBytes), "IMAGE_CACHE_SIZE"})
 }
 
 // NetworkSettings lists the listener, the polling intervals and the provider URLs.
 func (a AppSettings) NetworkSettings() []Setting {
 	proxies := Setting{"Trusted proxies", a.TrustedProxies, "TRUSTED_PROXIES"}
 	if a.TrustedProxies == "" {
-		proxies.Value = "none: the address of a request is its peer’s"
+		proxies.Value = "none: the peer address is the client address"
 	}
-	listen := Setting{"Listens on", a.Listen + ", plain HTTP: a proxy in front of it does TLS", "LISTEN"}
+	listen := Setting{"Listen address", a.Listen + ", plain HTTP: terminate TLS at a proxy", "LISTEN"}
 	if a.TLS {
 		listen.Value = a.Listen + ", TLS"
 	}
 	return []Setting{
 		listen, proxies,
-		{"Reads accounts every", fleet.FormatDuration(a.SyncInterval), "SYNC_EVERY"},
-		{"Checks nodes every", fleet.FormatDuration(a.CheckInterval), "LOOK_EVERY"},
+		{"Account sync interval", fleet.FormatDuration(a.SyncInterval), "SYNC_EVERY"},
+		{"Health check interval", fleet.FormatDuration(a.CheckInterval), "LOOK_EVERY"},
 		{"Robot webservice", a.Robot, "ROBOT_URL"},
 		{"Cloud API", a.Cloud, "HCLOUD_ENDPOINT"},
 	}

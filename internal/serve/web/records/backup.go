@@ -13,9 +13,9 @@ import (
 // DescribeBackupPlan returns the plan in whole sentences.
 func DescribeBackupPlan(p fleet.BackupPlan) string {
 	if p.Destination == "" {
-		return "No backups are made. If etcd is lost, the cluster is lost."
+		return "Backups are not set up. If etcd is lost, the cluster is lost."
 	}
-	when, where := "only on request", "on the manager’s own disk only, in "+p.Destination
+	when, where := "on demand only", "only on the manager’s disk, in "+p.Destination
 	if p.Interval > 0 {
 		when = "every " + fleet.FormatDuration(p.Interval)
 	}
@@ -23,16 +23,16 @@ func DescribeBackupPlan(p fleet.BackupPlan) string {
 		where = "in " + p.Destination
 	}
 
-	kept := "All are kept."
+	kept := "All are retained."
 	switch {
 	case p.KeepFor > 0 && p.Keep > 0:
-		kept = fmt.Sprintf("Each stays for %s, and at most %d stay.", fleet.FormatDuration(p.KeepFor), p.Keep)
+		kept = fmt.Sprintf("Retention: %s, up to %d backups.", fleet.FormatDuration(p.KeepFor), p.Keep)
 	case p.KeepFor > 0:
-		kept = "Each stays for " + fleet.FormatDuration(p.KeepFor) + "."
+		kept = "Retention: " + fleet.FormatDuration(p.KeepFor) + "."
 	case p.Keep > 0:
-		kept = "The manager keeps " + fleet.FormatCount(p.Keep, "backup") + "."
+		kept = "Retention: " + fleet.FormatCount(p.Keep, "backup") + "."
 	}
-	return fmt.Sprintf("A backup is made %s, and saved %s. %s", when, where, kept)
+	return fmt.Sprintf("Backups run %s and are stored %s. %s", when, where, kept)
 }
 
 // DescribeRestoredCopy returns a sentence about a restore test that passed.
@@ -48,7 +48,7 @@ func BackupAction(ctx context.Context, c fleet.Cluster, label string) page.Actio
 
 // RestoreTestAction returns the action that tests a backup of c, or the zero Action if the viewer may not.
 func RestoreTestAction(ctx context.Context, c fleet.Cluster) page.Action {
-	return linkToAction(ctx, page.Subject{Cluster: &c}, "cluster backup drill", "Test a restore…")
+	return linkToAction(ctx, page.Subject{Cluster: &c}, "cluster backup drill", "Test restore…")
 }
 
 // RestoreRunURL returns the address of the last restore test that a manager ran for a cluster.

@@ -212,7 +212,7 @@ func (s *Site) DismissChecklistItem(w http.ResponseWriter, r *http.Request) erro
 		back = page.SafeRedirectURL(from.RequestURI())
 	}
 	if !dismiss {
-		return s.RedirectDone(w, r, back, "The checklist asks for "+p.Goal()+" again.")
+		return s.RedirectDone(w, r, back, "The checklist recommends "+p.Goal()+" again.")
 	}
-	return s.RedirectDone(w, r, back, "The checklist no longer asks for "+p.Goal()+". You can undo this in the cluster’s settings.")
+	return s.RedirectDone(w, r, back, "The checklist no longer recommends "+p.Goal()+". You can undo this in the cluster’s settings.")
 }

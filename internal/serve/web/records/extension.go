@@ -154,7 +154,7 @@ func newExtensionRow(e fleet.Extension, servers []fleet.Server) extensionRow {
 	status := page.Status{Tone: page.Ok, Label: fmt.Sprintf("On %d of %s", running, fleet.FormatCount(nodes, "node"))}
 	switch {
 	case nodes == 0:
-		status = page.Status{Label: "On no node yet"}
+		status = page.Status{Label: "Not on any node yet"}
 	case running < nodes:
 		status.Tone = page.Attention
 	}
@@ -164,13 +164,13 @@ func newExtensionRow(e fleet.Extension, servers []fleet.Server) extensionRow {
 func extensionStatusOn(v fleet.Server, e fleet.Extension) page.Status {
 	switch {
 	case !v.IsNode():
-		return page.Status{Label: "Comes with the install"}
+		return page.Status{Label: "Pending install"}
 	case v.Image == nil:
-		return page.Status{Label: "The node was not asked yet"}
+		return page.Status{Label: "Not checked yet"}
 	case v.Image.HasOwnExtension(e.ID()):
 		return page.Status{Tone: page.Ok, Label: "Installed"}
 	case slices.ContainsFunc(v.Image.OwnExtensions, func(id string) bool { name, _, _ := fleet.ParseExtensionID(id); return name == e.Name }):
-		return page.Status{Tone: page.Attention, Label: "The node runs another version"}
+		return page.Status{Tone: page.Attention, Label: "Version mismatch"}
 	}
-	return page.Status{Tone: page.Attention, Label: "Not on the node"}
+	return page.Status{Tone: page.Attention, Label: "Not installed"}
 }

@@ -131,7 +131,7 @@ func (s *Site) loadFaultEntries(ctx context.Context, f HistoryFilter) (entries [
 }
 
 func faultEntry(f fleet.Fault) HistoryEntry {
-	entry := HistoryEntry{At: f.Since, Text: f.String(), Status: page.Status{Tone: page.Attention, Label: "Not over"}}
+	entry := HistoryEntry{At: f.Since, Text: f.String(), Status: page.Status{Tone: page.Attention, Label: "Ongoing"}}
 	if f.Node != "" {
 		entry.Text = f.Node + ": " + f.Reason
 	}
@@ -140,7 +140,7 @@ func faultEntry(f fleet.Fault) HistoryEntry {
 	}
 	switch {
 	case !f.Until.IsZero():
-		entry.Status = page.Status{Tone: page.Ok, Label: "Over after " + fleet.FormatDuration(f.Until.Sub(f.Since))}
+		entry.Status = page.Status{Tone: page.Ok, Label: "Resolved after " + fleet.FormatDuration(f.Until.Sub(f.Since))}
 	case f.Urgent:
 		entry.Status.Tone = page.Broken
 	}

@@ -31,25 +31,25 @@ const DiskByRule = "rule"
 func DiskPolicyOptions() []page.Option {
 	return []page.Option{
 		{Value: string(fleet.CleanOnly), Name: "Blank disks only"},
-		{Value: string(fleet.WipeOurs), Name: "Blank disks, and disks that our install wrote on this server"},
-		{Value: string(fleet.WipeAll), Name: "Whatever is on the chosen disk"},
+		{Value: string(fleet.WipeOurs), Name: "Blank disks and this manager’s previous installs"},
+		{Value: string(fleet.WipeAll), Name: "Any data on the install disk"},
 	}
 }
 
 func StateOptions() []page.Option {
 	return []page.Option{
 		{Value: "", Name: "Any state"},
-		{Value: string(condition.Asks), Name: "Asks"},
-		{Value: string(condition.Stopped), Name: "Stopped"},
+		{Value: string(condition.Asks), Name: "Needs input"},
+		{Value: string(condition.Stopped), Name: "Failed"},
 		{Value: string(condition.NotReady), Name: "Not Ready"},
 		{Value: string(condition.Missing), Name: "Missing"},
 		{Value: string(condition.InRescue), Name: "In rescue"},
 		{Value: string(condition.NotInstalled), Name: "Not installed"},
-		{Value: string(condition.Unadopted), Name: "Runs already"},
-		{Value: string(condition.Busy), Name: "Under way"},
+		{Value: string(condition.Unadopted), Name: "Not adopted"},
+		{Value: string(condition.Busy), Name: "In progress"},
 		{Value: string(condition.Joining), Name: "Joining"},
 		{Value: string(condition.Ready), Name: "Ready"},
-		{Value: string(condition.Free), Name: "Free"},
+		{Value: string(condition.Free), Name: "Unassigned"},
 	}
 }
 

@@ -33,7 +33,7 @@ func (l PatchLint) isEmpty() bool {
 
 func findingStatus(f patches.PatchFinding) page.Status {
 	if f.Severity == "error" {
-		return page.Status{Tone: page.Broken, Label: "Refused"}
+		return page.Status{Tone: page.Broken, Label: "Rejected"}
 	}
 	return page.Status{Tone: page.Attention, Label: "Warning"}
 }
@@ -42,11 +42,11 @@ func findingStatus(f patches.PatchFinding) page.Status {
 func describeRewrite(p patches.PatchLint) string {
 	switch {
 	case p.Modernise == "equal" || p.Modernise == "equal-on-older":
-		return "It can be updated without any difference."
+		return "It can be migrated with no change in behavior."
 	case p.Modernise == "differs":
-		return "It can be updated. You see the differences first."
+		return "It can be migrated. You can review the differences first."
 	case p.Modernise == "" && p.Problem == "":
-		return "It needs no update."
+		return "It needs no migration."
 	}
-	return "Update it by hand: " + p.Problem
+	return "Migrate it manually: " + p.Problem
 }

@@ -89,7 +89,7 @@ func planLines(g patches.PlanGroup) []DiffLine {
 	var out []DiffLine
 	for line := range strings.SplitSeq(text, "\n") {
 		if len(out) == maxDiffLines {
-			return append(out, DiffLine{"note", fmt.Sprintf("… and %d lines more", strings.Count(text, "\n")+1-maxDiffLines)})
+			return append(out, DiffLine{"note", fmt.Sprintf("… and %d more lines", strings.Count(text, "\n")+1-maxDiffLines)})
 		}
 		out = append(out, DiffLine{diffClass(line), line})
 	}
@@ -114,13 +114,13 @@ func diffClass(line string) string {
 func planStatus(g patches.PlanGroup) page.Status {
 	switch {
 	case g.Prediction == nil:
-		return page.Status{Tone: page.Ok, Label: "First config", Detail: "there is none that works so far"}
+		return page.Status{Tone: page.Ok, Label: "First config", Detail: "there is no previous valid config"}
 	case g.Prediction.RefusalReason != "", g.Prediction.FatalReason != "":
-		return page.Status{Tone: page.Broken, Label: "Refused", Detail: g.Prediction.Summary()}
+		return page.Status{Tone: page.Broken, Label: "Rejected", Detail: g.Prediction.Summary()}
 	case g.Prediction.NeedsReboot():
-		return page.Status{Tone: page.Attention, Label: "Reboots", Detail: g.Prediction.Summary()}
+		return page.Status{Tone: page.Attention, Label: "Reboot required", Detail: g.Prediction.Summary()}
 	}
-	return page.Status{Tone: page.Ok, Label: "Without a reboot", Detail: g.Prediction.Summary()}
+	return page.Status{Tone: page.Ok, Label: "No reboot", Detail: g.Prediction.Summary()}
 }
 
 func planServerNames(all []patches.PlanServer) []string {
@@ -129,7 +129,7 @@ func planServerNames(all []patches.PlanServer) []string {
 
 // AlreadyBrokenNotice reports servers whose machine config was invalid even before the change.
 func AlreadyBrokenNotice(b patches.BrokenGroup) page.Notice {
-	n := BrokenNotice("This change is not the cause, but no config can be made for ", b)
+	n := BrokenNotice("Unrelated to this change, no config can be rendered for ", b)
 	n.Tone = page.Attention
 	return n
 }

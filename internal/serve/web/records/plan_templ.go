@@ -5,8 +5,10 @@ package records
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import "github.com/a-h/templ"
-import templruntime "github.com/a-h/templ/runtime"
+import (
+	"github.com/a-h/templ"
+	templruntime "github.com/a-h/templ/runtime"
+)
 
 import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -95,9 +97,9 @@ func PlanBox(p patches.Plan, showNames bool) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			var templ_7745c5c3_Var3 string
-			templ_7745c5c3_Var3, templ_7745c5c3_Err = templ.JoinStringErrs("Not asked what they run: " + fleet.JoinTruncated(b.Servers, MaxPlanNames) + ". " + fleet.Capitalize(b.Reason))
+			templ_7745c5c3_Var3, templ_7745c5c3_Err = templ.JoinStringErrs("Running config unavailable: " + fleet.JoinTruncated(b.Servers, MaxPlanNames) + ". " + fleet.Capitalize(b.Reason))
 			if templ_7745c5c3_Err != nil {
-				return templ.Error{Err: templ_7745c5c3_Err, FileName: `records/plan.templ`, Line: 26, Col: 122}
+				return templ.Error{Err: templ_7745c5c3_Err, FileName: `records/plan.templ`, Line: 26, Col: 125}
 			}
 			_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var3))
 			if templ_7745c5c3_Err != nil {
@@ -279,7 +281,7 @@ func planGroupBoxes(groups []planGroup, showNames bool) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = DiffBox(g.Lines, "What changes on "+fleet.JoinTruncated(planServerNames(g.Servers), MaxPlanNames)).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = DiffBox(g.Lines, "Changes on "+fleet.JoinTruncated(planServerNames(g.Servers), MaxPlanNames)).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -419,7 +421,7 @@ func planGroupHeader(g planGroup) templ.Component {
 			}
 		}
 		if g.From == patches.FromRunning {
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 28, ", compared with what they run")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 28, ", compared with the running config")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -471,7 +473,7 @@ func DiffBox(lines []DiffLine, label string) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		for _, l := range lines {
-			var templ_7745c5c3_Var19 = []any{l.Class}
+			templ_7745c5c3_Var19 := []any{l.Class}
 			templ_7745c5c3_Err = templ.RenderCSSItems(ctx, templ_7745c5c3_Buffer, templ_7745c5c3_Var19...)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err

@@ -18,7 +18,7 @@ func (s *Site) SelectedServerIDs(r *http.Request) ([]string, error) {
 	}
 	q, err := url.ParseQuery(r.FormValue("of"))
 	if err != nil {
-		return nil, fleet.Errorf(fleet.Invalid, "the filter of servers: %w", err)
+		return nil, fleet.Errorf(fleet.Invalid, "read the server filter: %w", err)
 	}
 	f := ParseServerFilter(q)
 	f.Page = 0

@@ -58,7 +58,7 @@ func (s *Site) LoadStripPart(r *http.Request, subject StripSubject) (part page.P
 	if at := r.URL.Query().Get("at"); at != "" {
 		start, err := time.Parse(time.DateOnly, at)
 		if err != nil {
-			return part, "", fleet.Errorf(fleet.Invalid, "%q is not a day", at).WithHint("write it like 2027-01-31")
+			return part, "", fleet.Errorf(fleet.Invalid, "%q is not a date", at).WithHint("use the format 2027-01-31")
 		}
 		if d.Day, err = s.loadDay(r.Context(), d, start); err != nil {
 			return part, "", err
@@ -104,7 +104,7 @@ func logLinks(card stripCardData, span period) (links []page.Option) {
 		}
 	}
 	if len(links) == 0 {
-		return []page.Option{link("Logs of this day", span.From, span.Until)}
+		return []page.Option{link("Logs for this day", span.From, span.Until)}
 	}
 	return links
 }

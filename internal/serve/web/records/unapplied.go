@@ -19,9 +19,9 @@ const maxApplyNodes = 100
 // describeUnapplied names the nodes that do not run the saved settings yet.
 func describeUnapplied(nodes []fleet.Server) string {
 	names := lists.Map(nodes, func(s fleet.Server) string { return s.Name })
-	phrase := " do not run the saved settings yet: "
+	phrase := " do not run the saved machine config yet: "
 	if len(nodes) == 1 {
-		phrase = " does not run the saved settings yet: "
+		phrase = " does not run the saved machine config yet: "
 	}
 	return fleet.FormatCount(len(nodes), "node") + phrase + fleet.JoinTruncated(names, MaxPlanNames) + "."
 }

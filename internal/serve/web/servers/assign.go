@@ -33,23 +33,23 @@ func (s *Site) loadAssignPage(r *http.Request) (page.View, error) {
 		return page.View{}, err
 	}
 	d := actionData{
-		Name: "assign", Title: "Assign " + f.Name + " to a cluster", Button: "Save the assignment",
-		Summary: "Only its record changes. The server is not touched before you install Talos.",
+		Name: "assign", Title: "Assign " + f.Name + " to a cluster", Button: "Save assignment",
+		Summary: "Only its record changes. The server is not modified until you install Talos.",
 		Fields:  assignFields(f), More: moreAssignFields(f),
-		Steps:    []string{"Its machine config is made and checked. If it has an error, nothing is saved.", "The next install uses this assignment."},
-		Refusals: []string{"An unknown disk is refused, and so is a rule that chooses no disk or several."},
+		Steps:    []string{"Its machine config is rendered and validated. If it is invalid, nothing is saved.", "The next install uses this assignment."},
+		Refusals: []string{"The install disk must exist, and a disk rule must match exactly one disk."},
 		Command:  f.command(),
 		FileNote: f.Files.Note(f.ID, ""),
 	}
 	if f.Assignment.Assigned() {
-		d.Title = "Change the assignment of " + f.Name
+		d.Title = "Edit the assignment of " + f.Name
 	}
 	switch {
 	case f.IsNode():
-		d.Summary = "Only its record changes. The node gets a schematic by an upgrade, and a config or patch when you apply the settings."
+		d.Summary = "Only its record changes. A new schematic takes effect on upgrade, and a config or patch when you apply the machine config."
 		d.Fields = configAndSchematicFields(f)
-		d.Steps[1] = "Its page then offers the upgrade or the apply."
-		d.Refusals = []string{"A node keeps its cluster, role, name and disks. Only a new install changes them.", "A control plane keeps its private address. A worker can get its first, or one that it has already."}
+		d.Steps[1] = "You then upgrade or apply from the server’s page."
+		d.Refusals = []string{"Changing a node’s cluster, role, name or disks requires a reinstall.", "A control plane keeps its private address. A worker can get its first, or one that it already has."}
 	case len(f.Clusters) == 0:
 		d.Problem = "There is no cluster yet. Install Talos to create the first one."
 	}
@@ -57,7 +57,7 @@ func (s *Site) loadAssignPage(r *http.Request) (page.View, error) {
 }
 
 func (s *Site) loadAssignForm(r *http.Request) (f assignForm, err error) {
-	ctx, inherited := r.Context(), page.Option{Value: "", Name: "The cluster’s"}
+	ctx, inherited := r.Context(), page.Option{Value: "", Name: "Cluster default"}
 	if f.actionTarget, err = s.loadActionTarget(r); err != nil {
 		return f, err
 	}
@@ -134,14 +134,14 @@ func ephemeralOptions(s fleet.Server) []page.Option {
 	}
 	current := s.Assignment.EphemeralDisk
 	if !slices.ContainsFunc(all, func(o page.Option) bool { return o.Value == current }) {
-		all = append(all, page.Option{Value: current, Name: "As it was set: " + current})
+		all = append(all, page.Option{Value: current, Name: "Current: " + current})
 	}
 	return all
 }
 
 // serverDiskPolicyOptions returns the disk policies, preceded by the option to inherit the cluster's.
 func serverDiskPolicyOptions() []page.Option {
-	return append([]page.Option{{Value: "", Name: "As its cluster has it"}}, records.DiskPolicyOptions()...)
+	return append([]page.Option{{Value: "", Name: "Cluster default"}}, records.DiskPolicyOptions()...)
 }
 
 // command returns the command that reproduces the server's assignment, with placeholders for unset values.

@@ -5,8 +5,10 @@ package servers
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import "github.com/a-h/templ"
-import templruntime "github.com/a-h/templ/runtime"
+import (
+	"github.com/a-h/templ"
+	templruntime "github.com/a-h/templ/runtime"
+)
 
 import (
 	"github.com/talos-manager/talos-manager/client"
@@ -57,7 +59,7 @@ func assignFields(f assignForm) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		if len(f.Facts.Disks) == 0 {
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 3, "<p class=\"hint\">Its disks are not known yet. You choose one when you install Talos.</p>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 3, "<p class=\"hint\">Its disks have not been inspected yet. You choose one when you install Talos.</p>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -100,7 +102,7 @@ func installDiskChoice(f assignForm) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = diskOption(f, "", "The only one of 10 GB or more").Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = diskOption(f, "", "The only disk of 10 GB or more").Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -207,7 +209,7 @@ func installDiskChoice(f assignForm) templ.Component {
 				}
 				return nil
 			})
-			templ_7745c5c3_Err = diskOption(f, otherDisk, "As it was set").Render(templ.WithChildren(ctx, templ_7745c5c3_Var7), templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = diskOption(f, otherDisk, "Current setting").Render(templ.WithChildren(ctx, templ_7745c5c3_Var7), templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -229,7 +231,7 @@ func installDiskChoice(f assignForm) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		}
-		templ_7745c5c3_Err = diskOption(f, records.DiskByRule, "By a rule").Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = diskOption(f, records.DiskByRule, "By rule").Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -237,7 +239,7 @@ func installDiskChoice(f assignForm) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = page.TextField(page.Field{Form: "assign", Name: "diskRule", Label: "Rule", Value: f.diskRule(), Placeholder: "smallest,transport=nvme,size>=400GB", Hint: "Conditions with commas between: transport=, type=ssd or hdd, size>=, model=SAMSUNG*, serial=, wwid=; smallest or largest picks one of several."}).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.TextField(page.Field{Form: "assign", Name: "diskRule", Label: "Rule", Value: f.diskRule(), Placeholder: "smallest,transport=nvme,size>=400GB", Hint: "Comma-separated conditions: transport=, type=ssd or hdd, size>=, model=SAMSUNG*, serial=, wwid=. Add smallest or largest to pick one of several."}).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -377,7 +379,7 @@ func moreAssignFields(f assignForm) templ.Component {
 		}
 		ctx = templ.ClearChildren(ctx)
 		if !f.IsNode() {
-			templ_7745c5c3_Err = page.TextField(page.Field{Form: "assign", Name: "hostname", Label: "Node name", Value: f.Assignment.Hostname, Placeholder: f.Name, Hint: "Empty: the server’s own name, without its domain."}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.TextField(page.Field{Form: "assign", Name: "hostname", Label: "Node name", Value: f.Assignment.Hostname, Placeholder: f.Name, Hint: "Default: the server name, without its domain."}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -386,7 +388,7 @@ func moreAssignFields(f assignForm) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = page.SelectField(page.Field{Form: "assign", Name: "diskPolicy", Label: "What an install may overwrite without a question", Value: string(f.Assignment.DiskPolicy), Options: serverDiskPolicyOptions(), Hint: "For all other disks the install asks."}).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.SelectField(page.Field{Form: "assign", Name: "diskPolicy", Label: "Disk overwrite policy", Value: string(f.Assignment.DiskPolicy), Options: serverDiskPolicyOptions(), Hint: "Overwriting any other disk needs confirmation."}).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -397,7 +399,7 @@ func moreAssignFields(f assignForm) templ.Component {
 			}
 		}
 		if !f.IsNode() && len(f.Facts.Disks) == 0 {
-			templ_7745c5c3_Err = page.TextField(page.Field{Form: "assign", Name: "installDisk", Label: "Install disk", Value: f.Assignment.InstallDisk, Placeholder: "eui.…, naa.…, serial:… or rule:…", Hint: "Leave this empty to choose when you install."}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.TextField(page.Field{Form: "assign", Name: "installDisk", Label: "Install disk", Value: f.Assignment.InstallDisk, Placeholder: "eui.…, naa.…, serial:… or rule:…", Hint: "Leave empty to choose at install time."}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -405,22 +407,22 @@ func moreAssignFields(f assignForm) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.TextField(page.Field{Form: "assign", Name: "ephemeralDisk", Label: "EPHEMERAL disk", Value: f.Assignment.EphemeralDisk, Placeholder: "wwid:… or uuid:…", Hint: "Disk for the data of containers, if it is not the install disk."}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.TextField(page.Field{Form: "assign", Name: "ephemeralDisk", Label: "EPHEMERAL disk", Value: f.Assignment.EphemeralDisk, Placeholder: "wwid:… or uuid:…", Hint: "A separate disk for container data."}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 		} else if !f.IsNode() {
-			templ_7745c5c3_Err = page.SelectField(page.Field{Form: "assign", Name: "ephemeralDisk", Label: "EPHEMERAL disk", Value: f.Assignment.EphemeralDisk, Options: ephemeralOptions(f.Server), Hint: "Disk for the data of containers. Partitions with the labels of Talos on another disk are kept and used."}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.SelectField(page.Field{Form: "assign", Name: "ephemeralDisk", Label: "EPHEMERAL disk", Value: f.Assignment.EphemeralDisk, Options: ephemeralOptions(f.Server), Hint: "The disk for container data. Talos-labeled partitions on another disk are kept and reused."}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 		}
-		templ_7745c5c3_Err = page.TextAreaField(page.Field{Form: "assign", Name: "patch", Label: "Patch of this server", Value: f.Patch, Hint: "YAML, merged last into its machine config."}).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.TextAreaField(page.Field{Form: "assign", Name: "patch", Label: "Server patch", Value: f.Patch, Hint: "YAML, merged last into its machine config."}).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
 		if !f.IsNode() {
-			templ_7745c5c3_Err = page.CheckField(page.Field{Form: "assign", Name: "draft", Label: "Save it as a draft", Value: page.TrueOrEmpty(f.Assignment.Draft), Hint: "A draft may have errors. Publish it before you install."}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.CheckField(page.Field{Form: "assign", Name: "draft", Label: "Save as draft", Value: page.TrueOrEmpty(f.Assignment.Draft), Hint: "A draft may have errors. Publish it before you install."}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}

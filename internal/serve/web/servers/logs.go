@@ -38,7 +38,7 @@ func truncateLine(text string) string {
 	if len(text) <= maxLineBytes {
 		return text
 	}
-	return strings.ToValidUTF8(text[:maxLineBytes], "") + fmt.Sprintf("… and %d bytes more", len(text)-maxLineBytes)
+	return strings.ToValidUTF8(text[:maxLineBytes], "") + fmt.Sprintf("… and %d more bytes", len(text)-maxLineBytes)
 }
 
 // nodeLine is a log line prepared for display.
@@ -135,7 +135,7 @@ func parseFormTime(text string) (time.Time, error) {
 	}
 	at, err := time.Parse(formTimeLayout, text[:min(len(text), len(formTimeLayout))])
 	if err != nil {
-		return time.Time{}, fleet.Errorf(fleet.Invalid, "%q is not a time", text).WithHint("write it like 2027-01-31T13:00")
+		return time.Time{}, fleet.Errorf(fleet.Invalid, "%q is not a time", text).WithHint("use the format 2027-01-31T13:00")
 	}
 	return at, nil
 }
@@ -250,7 +250,7 @@ func (s *Site) searchLogs(ctx context.Context, f logsFilter, names map[string]st
 // ServeLogLines serves the bare lines before or after a given line, for scrolling. The X-More header signals further lines.
 func (s *Site) ServeLogLines(w http.ResponseWriter, r *http.Request) error {
 	if s.Logs == nil {
-		return fleet.Errorf(fleet.NotFound, "this manager receives no logs of nodes")
+		return fleet.Errorf(fleet.NotFound, "log collection is disabled on this manager")
 	}
 	f := parseLogsFilter(r.URL.Query())
 	names, err := s.Store.AllServerNames(r.Context())
@@ -270,20 +270,20 @@ func (s *Site) ServeLogLines(w http.ResponseWriter, r *http.Request) error {
 // logsWarnings returns notices about lost, dropped or rejected lines.
 func logsWarnings(s logs.Status) (all []page.Notice) {
 	if s.Lost > 0 {
-		all = append(all, page.Notice{Tone: page.Attention, Text: fleet.FormatCount(int(s.Lost), "line") + " could not be kept since the start of the manager: " + s.LostReason})
+		all = append(all, page.Notice{Tone: page.Attention, Text: fleet.FormatCount(int(s.Lost), "line") + " could not be stored since the manager started: " + s.LostReason})
 	}
 	if s.Dropped > 0 {
-		all = append(all, page.Notice{Tone: page.Attention, Text: fleet.FormatCount(int(s.Dropped), "packet") + " came too fast over UDP, and the kernel dropped them", Hint: "Have the nodes send over TCP."})
+		all = append(all, page.Notice{Tone: page.Attention, Text: fleet.FormatCount(int(s.Dropped), "packet") + " dropped by the kernel, because UDP traffic arrived too fast", Hint: "Configure the nodes to use TCP."})
 	}
 	if f := s.Forward; f != nil && f.Problem != "" {
-		all = append(all, page.Notice{Tone: page.Attention, Text: "Lines are not passed on to " + f.To + " at the moment: " + f.Problem, Hint: fleet.FormatCount(int(f.Lost), "line") + " lost so far. Others wait in memory."})
+		all = append(all, page.Notice{Tone: page.Attention, Text: "Forwarding to " + f.To + " is failing: " + f.Problem, Hint: fleet.FormatCount(int(f.Lost), "line") + " lost so far. The rest are buffered in memory."})
 	}
 	if s.Rejected > 0 {
 		from := s.RejectedSenders[0].Address
 		if more := len(s.RejectedSenders) - 1; more > 0 {
 			from += fmt.Sprintf(" and %d more", more)
 		}
-		all = append(all, page.Notice{Tone: page.Attention, Text: fleet.FormatCount(int(s.Rejected), "line") + " were refused: no known server has the address " + from, Hint: "If these are your nodes, add their network to the setting `node-logs-from`."})
+		all = append(all, page.Notice{Tone: page.Attention, Text: fleet.FormatCount(int(s.Rejected), "line") + " rejected: no known server has the address " + from, Hint: "If these are your nodes, add their CIDR to the `node-logs-from` setting."})
 	}
 	return all
 }
@@ -333,7 +333,7 @@ func levelLabel(level string) (word, class string) {
 func describeLogStorage(s logs.Status) string {
 	text := fleet.FormatCount(len(s.Nodes), "node") + ", " + fleet.FormatBytes(s.Bytes) + " of " + fleet.FormatBytes(s.MaxBytes)
 	if !s.Oldest.IsZero() {
-		text += ", back to " + page.FormatTimestamp(s.Oldest)
+		text += ", since " + page.FormatTimestamp(s.Oldest)
 	}
 	return text
 }

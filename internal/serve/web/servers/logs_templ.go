@@ -5,12 +5,15 @@ package servers
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import "github.com/a-h/templ"
-import templruntime "github.com/a-h/templ/runtime"
+import (
+	"github.com/a-h/templ"
+	templruntime "github.com/a-h/templ/runtime"
+)
 
 import (
-	"github.com/talos-manager/talos-manager/internal/serve/web/page"
 	"time"
+
+	"github.com/talos-manager/talos-manager/internal/serve/web/page"
 )
 
 func logsPage(d logsData) templ.Component {
@@ -114,13 +117,13 @@ func logsView(d logsData) templ.Component {
 					}()
 				}
 				ctx = templ.InitializeContext(ctx)
-				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 2, "<p>The manager can keep what the services and the kernel of your nodes log, also over a reboot. Start it with <code>--node-logs-listen :5044</code>, then send the logs there with a machine config.</p><p><a class=\"button\" href=\"/recipes/manager-logs\">Recipe for the machine configs</a></p>")
+				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 2, "<p>The manager can store your nodes’ service and kernel logs across reboots. Start it with <code>--node-logs-listen :5044</code>, then configure the nodes to send their logs to it.</p><p><a class=\"button\" href=\"/recipes/manager-logs\">Configure nodes</a></p>")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
 				return nil
 			})
-			templ_7745c5c3_Err = page.EmptyState("No logs are received").Render(templ.WithChildren(ctx, templ_7745c5c3_Var4), templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.EmptyState("Log collection is disabled").Render(templ.WithChildren(ctx, templ_7745c5c3_Var4), templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -225,7 +228,7 @@ func logsForm(d logsData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 9, "\" placeholder=\"Part of a line\" autocomplete=\"off\" autocapitalize=\"off\" spellcheck=\"false\" data-search></div>")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 9, "\" placeholder=\"Log text\" autocomplete=\"off\" autocapitalize=\"off\" spellcheck=\"false\" data-search></div>")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -292,7 +295,7 @@ func logsForm(d logsData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = page.FilterSelect("level", "Level", d.Filter.Level, []page.Option{{Value: "", Name: "All lines"}, {Value: "info", Name: "Without debug"}, {Value: "warn", Name: "Warnings and errors"}, {Value: "error", Name: "Errors"}}).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.FilterSelect("level", "Level", d.Filter.Level, []page.Option{{Value: "", Name: "All lines"}, {Value: "info", Name: "Info and above"}, {Value: "warn", Name: "Warnings and errors"}, {Value: "error", Name: "Errors"}}).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -487,7 +490,7 @@ func logsLines(d logsData) templ.Component {
 					}
 					return nil
 				})
-				templ_7745c5c3_Err = page.EmptyState("No line matches").Render(templ.WithChildren(ctx, templ_7745c5c3_Var21), templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.EmptyState("No matching lines").Render(templ.WithChildren(ctx, templ_7745c5c3_Var21), templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -521,13 +524,13 @@ func logsLines(d logsData) templ.Component {
 						}()
 					}
 					ctx = templ.InitializeContext(ctx)
-					templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 31, "<p>Nodes send their logs when their machine configs say so.</p><p><a class=\"button\" href=\"/recipes/manager-logs\">Recipe for the machine configs</a></p>")
+					templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 31, "<p>Nodes send logs once their machine config enables it.</p><p><a class=\"button\" href=\"/recipes/manager-logs\">Configure nodes</a></p>")
 					if templ_7745c5c3_Err != nil {
 						return templ_7745c5c3_Err
 					}
 					return nil
 				})
-				templ_7745c5c3_Err = page.EmptyState("No line yet").Render(templ.WithChildren(ctx, templ_7745c5c3_Var24), templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.EmptyState("No logs yet").Render(templ.WithChildren(ctx, templ_7745c5c3_Var24), templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -577,7 +580,7 @@ func logsLines(d logsData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			var templ_7745c5c3_Var27 = []any{"log", "node-log", templ.KV("alone", d.Filter.Path != "/logs")}
+			templ_7745c5c3_Var27 := []any{"log", "node-log", templ.KV("alone", d.Filter.Path != "/logs")}
 			templ_7745c5c3_Err = templ.RenderCSSItems(ctx, templ_7745c5c3_Buffer, templ_7745c5c3_Var27...)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
@@ -632,7 +635,7 @@ func logsLines(d logsData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 42, "</ol><button type=\"button\" class=\"log-follow\" data-newest-lines hidden>To the end</button></div><nav class=\"pager\" aria-label=\"Pages\" data-unscripted>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 42, "</ol><button type=\"button\" class=\"log-follow\" data-newest-lines hidden>Jump to end</button></div><nav class=\"pager\" aria-label=\"Pages\" data-unscripted>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -753,7 +756,7 @@ func logItem(l nodeLine) templ.Component {
 		}
 		ctx = templ.ClearChildren(ctx)
 		word, class := levelLabel(l.Level)
-		var templ_7745c5c3_Var35 = []any{class}
+		templ_7745c5c3_Var35 := []any{class}
 		templ_7745c5c3_Err = templ.RenderCSSItems(ctx, templ_7745c5c3_Buffer, templ_7745c5c3_Var35...)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err

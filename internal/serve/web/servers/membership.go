@@ -13,13 +13,13 @@ import (
 
 func describeRelease(t actionTarget) actionData {
 	d := actionData{
-		Name: "release", Title: "Take " + t.Name + " out of " + t.Cluster,
-		Summary: "Only its record changes. The server is not touched, and its disks keep their data.",
-		Steps:   []string{"Its role, node name, install disk and own patches are removed. The history keeps the patches.", t.Name + " is free: you can assign and install it again."},
-		Command: serverCommand("Take it out of its cluster", t.Server, "assign", "--cluster ''", formatServerCall("PATCH", "/assignment", t.Server, map[string]any{"cluster": ""})),
+		Name: "release", Title: "Detach " + t.Name + " from " + t.Cluster,
+		Summary: "Only its record changes. The server and its disks are not modified.",
+		Steps:   []string{"Its role, node name, install disk and server patches are removed. The history keeps the patches.", t.Name + " becomes unassigned: you can assign and install it again."},
+		Command: serverCommand("Detach it from its cluster", t.Server, "assign", "--cluster ''", formatServerCall("PATCH", "/assignment", t.Server, map[string]any{"cluster": ""})),
 	}
 	if !t.Assignment.Assigned() {
-		d.Title, d.Problem = "Take "+t.Name+" out of its cluster", t.Name+" belongs to no cluster."
+		d.Title, d.Problem = "Detach "+t.Name+" from its cluster", t.Name+" is not in a cluster."
 	}
 	if !mayRunTalos(t.Server) {
 		return d
@@ -27,8 +27,8 @@ func describeRelease(t actionTarget) actionData {
 
 	d.Losses = []string{"Talos Manager no longer manages this node. Talos continues to run on it, as a member of " + t.Cluster + ", until you wipe it."}
 	if t.Assignment.Role == fleet.ControlPlane {
-		d.Refusals = []string{"A control plane that etcd still counts as a member is refused, unless you allow it under “More”."}
-		d.More = page.CheckField(page.Field{Form: "release", Name: "force", Label: "Take it out even if etcd still counts it as a member"})
+		d.Refusals = []string{"A control plane that is still an etcd member is not detached, unless you allow it under “More”."}
+		d.More = page.CheckField(page.Field{Form: "release", Name: "force", Label: "Detach even if it is still an etcd member"})
 	}
 	return d
 }
@@ -44,7 +44,7 @@ func (s *Site) ReleaseServer(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if mayRunTalos(v) {
-		if err := page.CheckServerConfirmation(r, "take server "+v.Name+" out of its cluster", v); err != nil {
+		if err := page.CheckServerConfirmation(r, "detach server "+v.Name+" from its cluster", v); err != nil {
 			return s.RejectForm(w, r, load, err)
 		}
 	}
@@ -53,19 +53,19 @@ func (s *Site) ReleaseServer(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return s.RejectForm(w, r, load, err)
 	}
-	return s.RedirectDone(w, r, "/servers/"+v.ID, strings.TrimSuffix(v.Name+" belongs to no cluster now. "+released.StateReason, ". "))
+	return s.RedirectDone(w, r, "/servers/"+v.ID, strings.TrimSuffix(v.Name+" is now unassigned. "+released.StateReason, ". "))
 }
 
 func describeAdopt(t actionTarget) actionData {
 	call := "POST /api/v1/clusters/" + cmp.Or(t.Assignment.ClusterID, "CLUSTER") + "/adopt " + formatJSONBody(map[string]any{"servers": []string{t.ID}})
 	d := actionData{
-		Name: "adopt", Title: "Take over " + t.Name,
+		Name: "adopt", Title: "Adopt " + t.Name,
 		Summary: "It already runs as a node of " + t.Cluster + ". Nothing on the server changes.",
-		Steps:   []string{"Talos Manager reads its machine config.", "The settings that differ from Talos’ defaults become patches.", "Talos Manager manages the node from then on."},
-		Command: serverCommand("Take it over", t.Server, "adopt", "", call),
+		Steps:   []string{"Talos Manager reads its machine config.", "Settings that differ from the Talos defaults are imported as patches.", "Talos Manager manages the node from then on."},
+		Command: serverCommand("Adopt it", t.Server, "adopt", "", call),
 	}
 	if !t.Assignment.Assigned() {
-		d.Problem = t.Name + " belongs to no cluster. First assign it to the cluster that it runs in."
+		d.Problem = t.Name + " is unassigned. First assign it to the cluster that it runs in."
 	}
 	return d
 }

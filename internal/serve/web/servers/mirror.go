@@ -28,7 +28,7 @@ func (s *Site) LoadMirrorPage(*http.Request) (page.View, error) {
 		d.MirrorStatus = s.Mirror.Status()
 	}
 	return page.View{
-		Title: "Images", Section: "/servers", Crumbs: []page.Crumb{{Name: "Servers", Href: "/servers"}}, Address: "/mirror",
+		Title: "Registry cache", Section: "/servers", Crumbs: []page.Crumb{{Name: "Servers", Href: "/servers"}}, Address: "/mirror",
 		Body:  func([]fleet.LogLine) templ.Component { return mirrorPage(d) },
 		Parts: []page.Part{page.NewPart("mirror", d, mirrorView)}, ReloadOn: page.MatchTables(), RefreshInterval: 5 * time.Second,
 		Sheet: func() (page.Sheet, error) {
@@ -41,7 +41,7 @@ func (s *Site) LoadMirrorPage(*http.Request) (page.View, error) {
 			}
 			return out, nil
 		},
-		Commands: []page.Command{{Label: "Show these images", CLI: "registry-cache status", API: "GET /api/v1/mirror"}},
+		Commands: []page.Command{{Label: "List the cached images", CLI: "registry-cache status", API: "GET /api/v1/mirror"}},
 	}, nil
 }
 
@@ -57,14 +57,14 @@ func (d mirrorData) rejectedClientsNotice() page.Notice {
 	if more := len(d.Strangers) - 1; more > 0 {
 		clients += " and " + strconv.Itoa(more) + " more"
 	}
-	return page.Notice{Tone: page.Attention, Text: "No images are given to " + clients + ": no known node has this address", Hint: "If these are your nodes, add their network to the setting `mirror-from`."}
+	return page.Notice{Tone: page.Attention, Text: "Denied image pulls from " + clients + ": no known node has this address", Hint: "If these are your nodes, add their CIDR to the `mirror-from` setting."}
 }
 
 // trafficSummary describes the disk usage and the bytes served and fetched.
 func (d mirrorData) trafficSummary() string {
 	text := fleet.FormatBytes(d.Bytes) + " of " + fleet.FormatBytes(d.MaxBytes) + " on disk"
 	if d.Given > 0 {
-		text += ". Nodes got " + fleet.FormatBytes(d.Given) + "; " + fleet.FormatBytes(d.Fetched) + " came from registries"
+		text += ". Nodes pulled " + fleet.FormatBytes(d.Given) + "; " + fleet.FormatBytes(d.Fetched) + " came from registries"
 	}
 	return text + "."
 }

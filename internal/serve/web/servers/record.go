@@ -14,16 +14,16 @@ import (
 )
 
 func describeRename(t actionTarget) actionData {
-	first := "Hetzner renames it."
+	first := "The server is renamed at Hetzner."
 	if t.Provider == fleet.Manual {
-		first = "Its record gets the new name."
+		first = "The server is renamed in the manager."
 	}
 	return actionData{
 		Name: "rename", Title: "Rename " + t.Name,
 		Summary:  "Nothing on the server changes.",
-		Fields:   page.TextField(page.Field{Form: "rename", Name: "name", Label: "Name", Value: t.prefill("name", t.Name), Required: true, Hint: "a–z, 0–9 and “-”, up to 63."}),
-		Steps:    []string{first, "If its node has no name of its own, the next install gives it this name."},
-		Refusals: []string{"A running node that has the old name is refused. Two nodes of a cluster cannot have the same name."},
+		Fields:   page.TextField(page.Field{Form: "rename", Name: "name", Label: "Name", Value: t.prefill("name", t.Name), Required: true, Hint: "a–z, 0–9 and “-”, up to 63 characters."}),
+		Steps:    []string{first, "Unless a node name is set, the next install uses this name."},
+		Refusals: []string{"A running node that uses the old name cannot be renamed. Node names must be unique in a cluster."},
 		Command:  serverCommand("Rename it", t.Server, "rename", "NAME", formatServerCall("PATCH", "", t.Server, map[string]any{"name": "NAME"})),
 	}
 }
@@ -35,21 +35,21 @@ func (s *Site) RenameServer(w http.ResponseWriter, r *http.Request) error {
 		return s.RejectForm(w, r, s.actionLoader(describeRename), err)
 	}
 	if v.Provider == fleet.Manual {
-		return s.RedirectDone(w, r, "/servers/"+v.ID, "It is named "+v.Name+" now")
+		return s.RedirectDone(w, r, "/servers/"+v.ID, "Renamed to "+v.Name)
 	}
-	return s.RedirectDone(w, r, "/servers/"+v.ID, "It is named "+v.Name+" at its provider now")
+	return s.RedirectDone(w, r, "/servers/"+v.ID, "Renamed to "+v.Name+" at its provider")
 }
 
 func describeAddressChange(t actionTarget) actionData {
 	d := actionData{
-		Name: "move", Title: "Change the address of " + t.Name, Button: "Save the address",
-		Summary: "Only its record changes. The server is not touched.",
+		Name: "move", Title: "Change the address of " + t.Name, Button: "Save address",
+		Summary: "Only its record changes. The server is not modified.",
 		Fields: templ.Join(
-			page.TextField(page.Field{Form: "move", Name: "address", Label: "Address", Value: t.prefill("address", t.ProviderID), Required: true, Hint: "An IP address, with the port of SSH unless it is 22."}),
-			page.TextField(page.Field{Form: "move", Name: "hostKey", Label: "Host keys", Value: t.HostKey, Placeholder: "SHA256:…", Hint: "Fingerprints of the SSH host keys of its rescue system. Empty: the first key is trusted."}),
+			page.TextField(page.Field{Form: "move", Name: "address", Label: "Address", Value: t.prefill("address", t.ProviderID), Required: true, Hint: "An IP address, with the SSH port if it is not 22."}),
+			page.TextField(page.Field{Form: "move", Name: "hostKey", Label: "Host keys", Value: t.HostKey, Placeholder: "SHA256:…", Hint: "The rescue system’s SSH host key fingerprints. Default: trust on first use."}),
 		),
-		Steps:    []string{"Its machine config is checked with the new address.", "The address and the host keys replace the old ones."},
-		Refusals: []string{"The address of another server is refused."},
+		Steps:    []string{"Its machine config is validated with the new address.", "The address and the host keys replace the old ones."},
+		Refusals: []string{"The address must not belong to another server."},
 		Command:  serverCommand("Change its address", t.Server, "move", "--address ADDRESS", formatServerCall("PATCH", "", t.Server, map[string]any{"address": "ADDRESS"})),
 	}
 	if t.Provider != fleet.Manual {
@@ -65,16 +65,16 @@ func (s *Site) ChangeServerAddress(w http.ResponseWriter, r *http.Request) error
 	if err != nil {
 		return s.RejectForm(w, r, s.actionLoader(describeAddressChange), err)
 	}
-	return s.RedirectDone(w, r, "/servers/"+v.ID, v.Name+" is reached at "+v.ProviderID+" now")
+	return s.RedirectDone(w, r, "/servers/"+v.ID, v.Name+" now uses the address "+v.ProviderID)
 }
 
 func describeProbe(t actionTarget) actionData {
 	return actionData{
-		Name: "probe", Title: "Check what answers at " + t.Name,
+		Name: "probe", Title: "Probe " + t.Name,
 		Summary:  "Nothing on the server changes.",
-		Steps:    []string{"Talos Manager tries SSH at " + t.Address() + ", then Talos’ API.", "If a rescue system or a Talos without a config answers, its hardware is read."},
-		Refusals: []string{"Nothing is read from a system that runs from a disk."},
-		Command:  serverCommand("Check what answers at its address", t.Server, "probe", "", formatServerCall("POST", "/probe", t.Server, nil)),
+		Steps:    []string{"Talos Manager tries SSH at " + t.Address() + ", then the Talos API.", "If a rescue system or Talos in maintenance mode responds, the hardware is inspected."},
+		Refusals: []string{"An installed system is not inspected."},
+		Command:  serverCommand("Probe it", t.Server, "probe", "", formatServerCall("POST", "/probe", t.Server, nil)),
 	}
 }
 
@@ -96,15 +96,15 @@ func (s *Site) ProbeServer(w http.ResponseWriter, r *http.Request) error {
 
 func describeRemove(t actionTarget) actionData {
 	d := actionData{
-		Name: "remove", Title: "Forget " + t.Name,
-		Summary:  "Its record is deleted. The server is not touched, and its disks keep their data.",
-		Steps:    []string{t.Name + " leaves the list of servers. Its events stay."},
-		Refusals: []string{"A server with a cluster or a running operation is refused."},
-		Losses:   []string{"What Talos Manager knows of its hardware.", "Its own patches, and their history."},
-		Command:  serverCommand("Forget it", t.Server, "remove", "", formatServerCall("DELETE", "", t.Server, nil)),
+		Name: "remove", Title: "Remove " + t.Name,
+		Summary:  "Its record is deleted. The server and its disks are not modified.",
+		Steps:    []string{t.Name + " is removed from the server list. Its events are kept."},
+		Refusals: []string{"A server that is assigned or has an active operation cannot be removed."},
+		Losses:   []string{"Its hardware inventory.", "Its server patches and their history."},
+		Command:  serverCommand("Remove it", t.Server, "remove", "", formatServerCall("DELETE", "", t.Server, nil)),
 	}
 	if t.Provider != fleet.Manual {
-		d.Steps = append(d.Steps, "If its account lists it again, it comes back as a new server.")
+		d.Steps = append(d.Steps, "If its account lists it again, it reappears as a new server.")
 	}
 	return d
 }
@@ -116,11 +116,11 @@ func (s *Site) RemoveServer(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if err := page.CheckServerConfirmation(r, "forget server "+v.Name, v); err != nil {
+	if err := page.CheckServerConfirmation(r, "remove server "+v.Name, v); err != nil {
 		return s.RejectForm(w, r, load, err)
 	}
 	if err := s.Manager.RemoveServer(ctx, access.Actor(ctx), v.ID); err != nil {
 		return s.RejectForm(w, r, load, err)
 	}
-	return s.RedirectDone(w, r, "/servers", "Forgot server "+v.Name)
+	return s.RedirectDone(w, r, "/servers", "Removed server "+v.Name)
 }

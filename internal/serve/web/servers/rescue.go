@@ -10,8 +10,8 @@ import (
 func describeRescue(t actionTarget) actionData {
 	d := actionData{
 		Name: "rescue", Title: "Boot " + t.Name + " into the rescue system",
-		Summary: "What runs on it now stops without warning. Its disks are only read, and a restart boots the old system.",
-		Steps:   append(rescueBootSteps(t.Server), "Talos Manager reads its hardware, its disks and their contents."),
+		Summary: "Running workloads stop without warning. Its disks are only read, and a restart boots the installed system.",
+		Steps:   append(rescueBootSteps(t.Server), "Talos Manager inspects its hardware, disks and their contents."),
 		Command: serverCommand("Boot the rescue system", t.Server, "rescue", "--wait", formatServerCall("POST", "/rescue", t.Server, nil)),
 	}
 	if (t.State == fleet.Ready || t.State == fleet.Configured) && t.Power != fleet.PowerOff {
@@ -22,16 +22,16 @@ func describeRescue(t actionTarget) actionData {
 
 // rescueBootSteps describes how a server enters its rescue system.
 func rescueBootSteps(s fleet.Server) []string {
-	restart := s.Name + " is restarted by force into the rescue system, which has the SSH key of Talos Manager."
+	restart := s.Name + " is hard-reset into the rescue system, with the manager’s SSH key."
 	switch s.Provider {
 	case fleet.HetznerRobot:
-		return []string{restart + " Robot allows 50 such restarts an hour.", "Talos Manager accepts only the SSH host key that Robot publishes for this boot."}
+		return []string{restart + " Robot allows 50 resets per hour.", "Talos Manager accepts only the SSH host key that Robot publishes for this boot."}
 	case fleet.HetznerCloud:
 		return []string{restart, "Talos Manager trusts the first SSH host key during this operation."}
 	}
 	return []string{
-		"You boot the rescue system of " + s.Name + ", with the SSH key of Talos Manager in it. The operation waits for that.",
-		"Talos Manager accepts only the SSH host keys that you gave. Without any, it trusts the first.",
+		"You boot the rescue system of " + s.Name + " with the manager’s SSH key. The operation waits until you do.",
+		"Talos Manager accepts only the SSH host keys that you specified, or the first key if there are none.",
 	}
 }
 
@@ -46,11 +46,11 @@ func (s *Site) RescueServer(w http.ResponseWriter, r *http.Request) error {
 
 func describeBoot(t actionTarget) actionData {
 	return actionData{
-		Name: "boot", Title: "Boot " + t.Name + " from its disks",
-		Summary:  "It leaves the rescue system. Nothing on its disks changes.",
-		Steps:    []string{"The rescue system reboots.", "Talos Manager waits, and says which system has started."},
-		Refusals: []string{"A server that was given up as lost stays in the rescue system if it would harm its old cluster."},
-		Command:  serverCommand("Leave the rescue system", t.Server, "boot", "--wait", formatServerCall("POST", "/boot", t.Server, nil)),
+		Name: "boot", Title: "Boot " + t.Name + " from disk",
+		Summary:  "Exits the rescue system. Its disks are not modified.",
+		Steps:    []string{"The rescue system reboots.", "Talos Manager waits, and reports which system booted."},
+		Refusals: []string{"A server marked as lost stays in the rescue system if it would harm its old cluster."},
+		Command:  serverCommand("Exit the rescue system", t.Server, "boot", "--wait", formatServerCall("POST", "/boot", t.Server, nil)),
 	}
 }
 

@@ -142,7 +142,7 @@ func (s *Site) loadConfigRequest(ctx context.Context, d *overviewData) (err erro
 
 func (d overviewData) configRequestNotice() page.Notice {
 	advice := d.Server.ConfigRequestAdvice()
-	return page.Notice{Tone: page.Attention, Text: d.Server.Name + " asks for a machine config, and gets none.", Hint: advice.Text, Remedies: advice.Remedies}
+	return page.Notice{Tone: page.Attention, Text: d.Server.Name + " is requesting a machine config, but is not receiving one.", Hint: advice.Text, Remedies: advice.Remedies}
 }
 
 // showsOperationFirst reports whether the latest operation belongs at the top, because it is running or failed.

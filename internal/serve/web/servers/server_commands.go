@@ -39,10 +39,10 @@ func showCommand(s fleet.Server) page.Command {
 func configCommands(s fleet.Server) []page.Command {
 	name, layer, layerPath := page.ShellQuote(s.Ref()), page.ShellQuote("server/"+s.Ref()), "/api/v1/layers/server/"+url.PathEscape(s.ID)
 	all := []page.Command{
-		{Label: "Show its own patches and variables", CLI: "layer show " + layer, API: "GET " + layerPath},
-		{Label: "Show who wrote each line of its own patches", CLI: "layer blame " + layer, API: "GET " + layerPath + "/blame"},
-		{Label: "Change its own patch", CLI: "patch update " + layer + " own @FILE", API: "PATCH " + layerPath + "/patches/own " + formatJSONBody(map[string]any{"text": "…"})},
-		{Label: "Set a variable of its own", CLI: "variable set " + layer + " NAME VALUE", API: "PUT " + layerPath + "/variables/NAME " + formatJSONBody(map[string]any{"value": "VALUE"})},
+		{Label: "Show its patches and variables", CLI: "layer show " + layer, API: "GET " + layerPath},
+		{Label: "Show who wrote each line of its patches", CLI: "layer blame " + layer, API: "GET " + layerPath + "/blame"},
+		{Label: "Update its server patch", CLI: "patch update " + layer + " own @FILE", API: "PATCH " + layerPath + "/patches/own " + formatJSONBody(map[string]any{"text": "…"})},
+		{Label: "Set a server variable", CLI: "variable set " + layer + " NAME VALUE", API: "PUT " + layerPath + "/variables/NAME " + formatJSONBody(map[string]any{"value": "VALUE"})},
 	}
 	if !s.Assignment.Assigned() {
 		return all
@@ -50,8 +50,8 @@ func configCommands(s fleet.Server) []page.Command {
 	return append([]page.Command{
 		{Label: "Show its machine config", CLI: "machine-config show " + name, API: formatServerCall("GET", "/machine-config", s, nil)},
 		{Label: "Show which patch set each line", CLI: "machine-config explain " + name, API: formatServerCall("GET", "/machine-config/explain", s, nil)},
-		{Label: "Compare with what the node runs", CLI: "plan " + name + " --running", API: "POST /api/v1/plan " + formatJSONBody(map[string]any{"servers": []string{s.ID}, "running": true})},
-		{Label: "Take what the node runs into its settings", CLI: "server accept " + name + " --dry-run", API: formatServerCall("POST", "/accept/preview", s, map[string]any{})},
+		{Label: "Compare with the running config", CLI: "plan " + name + " --running", API: "POST /api/v1/plan " + formatJSONBody(map[string]any{"servers": []string{s.ID}, "running": true})},
+		{Label: "Accept the running config", CLI: "server accept " + name + " --dry-run", API: formatServerCall("POST", "/accept/preview", s, map[string]any{})},
 		{Label: "Compare with another server", CLI: "machine-config diff " + name + " OTHER", API: formatServerCall("GET", "/machine-config/diff?with=OTHER", s, nil)},
 	}, all...)
 }

@@ -184,7 +184,7 @@ func serverLayerRef(server string) patches.LayerRef {
 }
 
 func configSheet(d serverConfigData) page.Sheet {
-	out := page.Sheet{Name: "machine-config-" + d.Server.ID, Columns: []string{"line", "text", "set by"}}
+	out := page.Sheet{Name: "machine-config-" + d.Server.ID, Title: "config lines", Columns: []string{"line", "text", "set by"}}
 	for i, l := range d.Explained.Lines {
 		out.Rows = append(out.Rows, []string{strconv.Itoa(i + 1), l.Text, sourceTitle(l.By)})
 	}

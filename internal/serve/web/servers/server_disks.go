@@ -118,7 +118,7 @@ func describePartition(f fleet.Facts, p fleet.Partition) string {
 		words = append(words, "boot loaders "+strings.Join(p.Loaders, " "))
 	}
 	if p.Unreadable {
-		words = append(words, "cannot be read")
+		words = append(words, "unreadable")
 	}
 	return strings.Join(words, ", ")
 }

@@ -5,8 +5,10 @@ package servers
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import "github.com/a-h/templ"
-import templruntime "github.com/a-h/templ/runtime"
+import (
+	"github.com/a-h/templ"
+	templruntime "github.com/a-h/templ/runtime"
+)
 
 import "github.com/talos-manager/talos-manager/internal/serve/web/page"
 
@@ -40,7 +42,7 @@ func serverHeader(d serverHeaderData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = page.TabBar("server-tabs", "Pages of this server", d.href(""), []page.Tab{overviewTab, configTab, disksTab, servicesTab, historyTab}, d.Tab.Path).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.TabBar("server-tabs", "Server sections", d.href(""), []page.Tab{overviewTab, configTab, disksTab, servicesTab, historyTab}, d.Tab.Path).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -86,7 +88,7 @@ func serverTitle(d serverHeaderData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		var templ_7745c5c3_Var4 = []any{"head-do", templ.KV("below", d.setupAction().Href != "")}
+		templ_7745c5c3_Var4 := []any{"head-do", templ.KV("below", d.setupAction().Href != "")}
 		templ_7745c5c3_Err = templ.RenderCSSItems(ctx, templ_7745c5c3_Buffer, templ_7745c5c3_Var4...)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
@@ -109,7 +111,7 @@ func serverTitle(d serverHeaderData) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		if a := d.setupAction(); a.Href != "" {
-			var templ_7745c5c3_Var6 = []any{"button", templ.KV("primary", len(d.Causes) == 0)}
+			templ_7745c5c3_Var6 := []any{"button", templ.KV("primary", len(d.Causes) == 0)}
 			templ_7745c5c3_Err = templ.RenderCSSItems(ctx, templ_7745c5c3_Buffer, templ_7745c5c3_Var6...)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
@@ -207,13 +209,13 @@ func serverTitle(d serverHeaderData) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		if d.Server.Cancelled {
-			templ_7745c5c3_Err = page.NoticeBox(page.Notice{Tone: page.Attention, Text: "This server was cancelled at its provider, and will end."}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.NoticeBox(page.Notice{Tone: page.Attention, Text: "This server was cancelled at its provider, and will be terminated."}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 		}
 		if d.Server.Locked {
-			templ_7745c5c3_Err = page.NoticeBox(page.Notice{Tone: page.Attention, Text: "Its provider is busy with it. Wait until that ends."}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.NoticeBox(page.Notice{Tone: page.Attention, Text: "A provider action is in progress on this server. Wait until it finishes."}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}

@@ -61,9 +61,9 @@ func (s *Site) LoadHistoryPage(r *http.Request) (page.View, error) {
 }
 
 func operationSheet(name string, rows []progress.OperationRow) page.Sheet {
-	out := page.Sheet{Name: name, Columns: []string{"operation", "kind", "state", "detail", "by", "begun", "finished"}}
+	out := page.Sheet{Name: name, Title: "operations", Columns: []string{"operation", "kind", "state", "detail", "by", "begun", "finished"}}
 	for _, r := range rows {
-		out.Rows = append(out.Rows, []string{r.ID, r.Kind, r.Status.Label, r.Status.Detail, r.Actor, page.SheetTime(r.Created), page.SheetTime(r.Finished)})
+		out.Rows = append(out.Rows, []string{r.ID, r.Kind, r.Status.Word, r.Status.Detail, r.Actor, page.SheetTime(r.Created), page.SheetTime(r.Finished)})
 	}
 	return out
 }
@@ -126,7 +126,7 @@ func (d serverEventsData) pageURL(before string) string {
 }
 
 func eventSheet(name string, rows []records.EventRow) page.Sheet {
-	out := page.Sheet{Name: name, Columns: []string{"when", "who", "what", "text"}}
+	out := page.Sheet{Name: name, Title: "events", Columns: []string{"when", "who", "what", "text"}}
 	for _, r := range rows {
 		out.Rows = append(out.Rows, []string{page.SheetTime(r.At), r.Actor, r.Verb, r.Text})
 	}

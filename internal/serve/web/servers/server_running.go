@@ -40,7 +40,7 @@ func (s *Site) compareRunning(ctx context.Context, v fleet.Server, accept bool) 
 
 	out := &runningComparison{Plan: p}
 	for _, queryErr := range p.Unreachable {
-		out.QueryError = page.Notice{Tone: page.Attention, Text: "The node did not say what it runs: " + queryErr.Reason, Hint: queryErr.Hint, Remedies: queryErr.Remedies}
+		out.QueryError = page.Notice{Tone: page.Attention, Text: "Cannot read the running config: " + queryErr.Reason, Hint: queryErr.Hint, Remedies: queryErr.Remedies}
 	}
 	if queryErr != nil || !v.IsNode() {
 		return out, nil
@@ -76,7 +76,7 @@ func acceptLayerOptions(accepted manage.AcceptResult) []page.Option {
 	return page.BuildOptions(nil, accepted.Layers, func(l manage.AcceptedLayer) page.Option {
 		name := fleet.Capitalize(l.LayerRef.String())
 		if l.Nodes > 1 {
-			name += ": all " + strconv.Itoa(l.Nodes) + " nodes run the same"
+			name += ": all " + strconv.Itoa(l.Nodes) + " nodes match"
 		}
 		return page.Option{Value: string(l.Scope), Name: name}
 	})
@@ -89,9 +89,9 @@ func (s *Site) AcceptRunningConfig(w http.ResponseWriter, r *http.Request) error
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadMachineConfigPage, err)
 	}
-	message := "The settings said already what " + accepted.Server.Name + " runs"
+	message := "The saved machine config already matches what " + accepted.Server.Name + " runs"
 	if len(accepted.Layers) > 0 {
-		message = "Saved in the settings of " + accepted.Layers[0].LayerRef.String() + " what " + accepted.Server.Name + " runs"
+		message = "Updated " + accepted.Layers[0].LayerRef.String() + " to match what " + accepted.Server.Name + " runs"
 	}
 	return s.RedirectDone(w, r, "/servers/"+accepted.Server.ID+"/config", message)
 }

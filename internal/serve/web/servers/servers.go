@@ -192,7 +192,7 @@ func (s *Site) SyncServers(w http.ResponseWriter, r *http.Request) error {
 		synced = append(synced, v.AccountID)
 	}
 
-	return s.RedirectDone(w, r, "/servers", "Synced "+fleet.FormatCount(len(synced), "account")+" of "+fleet.FormatCount(len(all), "chosen server"))
+	return s.RedirectDone(w, r, "/servers", "Synced "+fleet.FormatCount(len(synced), "account")+" for "+fleet.FormatCount(len(all), "selected server"))
 }
 
 // bulkButtons returns the actions on the checked servers that the viewer may take.
@@ -200,9 +200,9 @@ func bulkButtons(ctx context.Context) []page.Action {
 	return slices.DeleteFunc([]page.Action{
 		{Label: "Install Talos…", Href: "/servers/install"},
 		{Label: "Boot rescue…", Href: "/rescue"},
-		{Label: "Apply settings…", Href: "/apply"},
-		{Label: "Switch on…", Href: "/power"},
-		{Label: "Cluster, role, config…", Href: "/servers/assign"},
+		{Label: "Apply machine config…", Href: "/apply"},
+		{Label: "Power on…", Href: "/power"},
+		{Label: "Assign…", Href: "/servers/assign"},
 		{Label: "vSwitch…", Href: "/servers/vswitch"},
 		{Label: "Retry", Href: "/servers/retry", Immediate: true},
 		{Label: "Sync", Href: "/servers/sync", Immediate: true},

@@ -23,7 +23,7 @@ type column struct {
 // serverColumns returns all optional columns in display order.
 func serverColumns() []column {
 	return []column{
-		{"state", "State", "state", "state", true, func(r records.ServerRow) string { return r.Status.Label }},
+		{"state", "State", "state", "state", true, func(r records.ServerRow) string { return r.Status.Word }},
 		{"power", "Power", "power", "short power", true, func(r records.ServerRow) string { return page.PowerTitle(r.Power) }},
 		{"product", "Product", "product", "product", true, func(r records.ServerRow) string { return r.Product }},
 		{"location", "Location", "location", "short location", true, func(r records.ServerRow) string { return r.Location }},

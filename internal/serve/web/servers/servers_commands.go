@@ -63,7 +63,7 @@ func (d serversData) commands() []page.Command {
 	}
 	return []page.Command{
 		{Label: "List these servers", CLI: strings.Join(append([]string{"server list"}, flags...), " "), API: address},
-		{Label: "Read the servers of all accounts now", CLI: "server sync", API: "POST /api/v1/servers/sync"},
+		{Label: "Sync all accounts", CLI: "server sync", API: "POST /api/v1/servers/sync"},
 		{Label: "Rename a server", CLI: "server rename SERVER NAME", API: `PATCH /api/v1/servers/SERVER {"name": "NAME"}`},
 		{Label: "Assign servers", CLI: "server assign SERVER --cluster CLUSTER --role worker", API: `PATCH /api/v1/servers/SERVER/assignment {"cluster": "CLUSTER", "role": "worker"}`},
 		{Label: "Move a dedicated server into a vSwitch", CLI: "server vswitch SERVER VSWITCH", API: `PATCH /api/v1/servers/SERVER {"vSwitch": "VSWITCH-ID"}`},

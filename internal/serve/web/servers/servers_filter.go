@@ -44,7 +44,7 @@ func (d serversData) filterChips() []filterChip {
 
 	if f.Missing {
 		f.Missing = false
-		out = append(out, filterChip{"Missing", "shown too", f.URL()})
+		out = append(out, filterChip{"Missing", "included", f.URL()})
 	}
 	return out
 }
@@ -52,10 +52,10 @@ func (d serversData) filterChips() []filterChip {
 func problemOptions() []page.Option {
 	return []page.Option{
 		{Value: "", Name: "Any or none"},
-		{Value: string(fleet.ProblemUUID), Name: "Bad UUID"},
+		{Value: string(fleet.ProblemUUID), Name: "Invalid UUID"},
 		{Value: string(fleet.ProblemGone), Name: "Missing or cancelled"},
 		{Value: string(fleet.ProblemDraft), Name: "Draft"},
-		{Value: string(fleet.ProblemConfig), Name: "Runs another config or image"},
-		{Value: string(fleet.ProblemReboot), Name: "Settings wait for a reboot"},
+		{Value: string(fleet.ProblemConfig), Name: "Config or image drift"},
+		{Value: string(fleet.ProblemReboot), Name: "Reboot pending"},
 	}
 }

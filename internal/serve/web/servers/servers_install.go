@@ -15,7 +15,7 @@ func (s *Site) RedirectToWizard(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if len(ids) > page.MaxWizardServers {
-		return fleet.Errorf(fleet.Invalid, "you chose %d servers; the install wizard takes at most %d", len(ids), page.MaxWizardServers).WithHint("choose fewer, for example by location or cluster")
+		return fleet.Errorf(fleet.Invalid, "you selected %d servers; the install wizard's limit is %d", len(ids), page.MaxWizardServers).WithHint("select fewer, for example by location or cluster")
 	}
 	http.Redirect(w, r, "/install?"+url.Values{"server": ids}.Encode(), http.StatusSeeOther)
 	return nil

@@ -34,7 +34,7 @@ func (s *Site) RetryServers(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 	if len(run) == 0 {
-		err := fleet.Errorf(fleet.Invalid, "nothing stopped on the chosen servers").WithHint("servers with a stopped operation or a question come first in the table")
+		err := fleet.Errorf(fleet.Invalid, "the selected servers have no failed operations").WithHint("servers that failed or need input are listed first")
 		return s.RejectForm(w, r, s.LoadServersPage, err)
 	}
 
@@ -46,7 +46,7 @@ func (s *Site) RetryServers(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 	if err == nil && len(problems) > 0 {
-		err = page.SummarizeRejections(problems, "Tried again: ", len(results)-len(problems))
+		err = page.SummarizeRejections(problems, "Retried: ", len(results)-len(problems))
 	}
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadServersPage, err)

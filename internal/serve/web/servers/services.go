@@ -52,7 +52,7 @@ type detailsTable struct {
 func nodeSections() []page.Option {
 	return []page.Option{
 		{Value: string(talos.PartServices), Name: "Services"},
-		{Value: string(talos.PartProcesses), Name: "Programs"},
+		{Value: string(talos.PartProcesses), Name: "Processes"},
 		{Value: string(talos.PartDisks), Name: "Volumes"},
 		{Value: string(talos.PartNetwork), Name: "Network"},
 		{Value: string(talos.PartContainers), Name: "Containers"},
@@ -135,7 +135,7 @@ func queryErrorNotice(v fleet.Server, err error) page.Notice {
 	if !talos.IsTransportError(err) && !errors.Is(err, context.DeadlineExceeded) {
 		return page.ErrorNotice(err)
 	}
-	return page.Notice{Tone: page.Attention, Text: v.Name + " does not answer.", Hint: "It may be rebooting. The reason given: " + talos.ErrorText(talos.UnwrapCallError(err))}
+	return page.Notice{Tone: page.Attention, Text: v.Name + " is unreachable.", Hint: "It may be rebooting. Error: " + talos.ErrorText(talos.UnwrapCallError(err))}
 }
 
 // configNotices returns a notice for each service that waits for its ExtensionServiceConfig.
@@ -146,8 +146,8 @@ func (d servicesData) configNotices() (all []page.Notice) {
 		}
 		name := strings.TrimPrefix(service.ID, "ext-")
 		all = append(all, page.Notice{
-			Tone: page.Attention, Text: service.ID + " waits for an ExtensionServiceConfig named " + name + ".",
-			Hint:     "Add it with the recipe, and then apply the settings to the node. It needs no reboot.",
+			Tone: page.Attention, Text: service.ID + " is waiting for an ExtensionServiceConfig named " + name + ".",
+			Hint:     "Add it with the recipe, then apply the machine config. No reboot is needed.",
 			Remedies: []fleet.Remedy{fleet.ServiceConfigCommand(d.Row.Cluster, name), fleet.Command("server apply", d.Server.Ref())},
 		})
 	}
@@ -163,7 +163,7 @@ func servicesCommands(d servicesData) []page.Command {
 	if d.Section == string(talos.PartProcesses) {
 		command = "top"
 	}
-	return []page.Command{{Label: "Show the same", CLI: "node " + command + " " + name, API: "GET /api/v1/nodes/" + id + "?show=" + d.Section}}
+	return []page.Command{{Label: "Show this table", CLI: "node " + command + " " + name, API: "GET /api/v1/nodes/" + id + "?show=" + d.Section}}
 }
 
 // ControlService starts, stops or restarts a service on the node.
@@ -171,7 +171,7 @@ func (s *Site) ControlService(w http.ResponseWriter, r *http.Request) error {
 	ctx, id, action := r.Context(), r.FormValue("service"), r.FormValue("do") // the button of a cause has them in its address
 	v, err := s.Store.Server(ctx, r.PathValue("ref"))
 	if err == nil && !slices.Contains([]string{talos.StartService, talos.StopService, talos.RestartService}, action) {
-		err = fleet.Errorf(fleet.Invalid, "a service has no action %s", action)
+		err = fleet.Errorf(fleet.Invalid, "unknown service action %s", action)
 	}
 	if err == nil {
 		err = s.Operations.ControlService(ctx, access.Actor(ctx), v, id, action)
@@ -179,7 +179,7 @@ func (s *Site) ControlService(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadServicesPage, err)
 	}
-	return s.RedirectDone(w, r, "/servers/"+v.ID+"/services", fmt.Sprintf("Talos was told to %s %s", action, id))
+	return s.RedirectDone(w, r, "/servers/"+v.ID+"/services", fmt.Sprintf("Requested a %s of %s", action, id))
 }
 
 // cpuHistories holds the recent CPU usage of the nodes whose pages are open.
@@ -227,12 +227,12 @@ func newDetailsTable(section talos.Part, details client.NodeInside) (t detailsTa
 	add := func(cells ...string) { t.Rows = append(t.Rows, cells) }
 	switch section {
 	case talos.PartProcesses:
-		t.Columns = []string{"Program", "Busy", "Time", "Memory", "PID"}
+		t.Columns = []string{"Process", "CPU", "CPU time", "Memory", "PID"}
 		for _, p := range details.Processes[:min(maxProcessRows, len(details.Processes))] {
 			add(cmp.Or(p.Arguments, p.Command), fmt.Sprintf("%.1f %%", p.Busy), page.FormatDuration(time.Duration(p.Seconds*float64(time.Second))), fleet.FormatBinaryBytes(p.Memory), fmt.Sprint(p.PID))
 		}
 	case talos.PartDisks:
-		t.Columns = []string{"Volume", "Where", "Size", "Used", "State"}
+		t.Columns = []string{"Volume", "Location", "Size", "Used", "State"}
 		for _, v := range details.Volumes {
 			used, state := "", cmp.Or(v.Problem, v.Phase)
 			if v.Used > 0 && v.Size > 0 {
@@ -247,7 +247,7 @@ func newDetailsTable(section talos.Part, details client.NodeInside) (t detailsTa
 			add(strings.TrimSpace("Disk "+d.Model), "/dev/"+d.Name, fleet.FormatBytes(d.Size), "", strings.TrimSpace(d.Transport+" "+d.Serial))
 		}
 	case talos.PartNetwork:
-		t.Columns = []string{"Link", "State", "Addresses", "MAC", "MTU"}
+		t.Columns = []string{"Interface", "State", "Addresses", "MAC", "MTU"}
 		for _, l := range details.Links {
 			state := "down"
 			if l.Up {
@@ -266,7 +266,7 @@ func newDetailsTable(section talos.Part, details client.NodeInside) (t detailsTa
 		for _, c := range details.Containers {
 			pod := c.Pod
 			if c.System {
-				pod = "none: a service of Talos"
+				pod = "none (Talos service)"
 			}
 			add(c.Name, pod, c.State, c.Image)
 		}
@@ -282,7 +282,7 @@ func newDetailsTable(section talos.Part, details client.NodeInside) (t detailsTa
 			add(m, "kernel module", "")
 		}
 	case talos.PartEvents:
-		t.Columns = []string{"Event", "About"}
+		t.Columns = []string{"Event", "Subject"}
 		for _, e := range slices.Backward(details.Events) {
 			add(e.Text, e.Kind)
 		}

@@ -11,18 +11,18 @@ import (
 func describeUUIDOverride(t actionTarget) actionData {
 	uuid := cmp.Or(t.UUIDOverride, "UUID")
 	d := actionData{
-		Name: "override-uuid", Title: "Set the UUID for Talos on " + t.Name, Button: "Use it for the next install",
-		Summary: "For a board that has no proper UUID. The server does not change now.",
+		Name: "override-uuid", Title: "Override the UUID of " + t.Name, Button: "Save for the next install",
+		Summary: "For a mainboard without a valid UUID. The server is not modified yet.",
 		Fields: page.TextField(page.Field{
 			Form: "override-uuid", Name: "uuid", Label: "UUID", Value: t.prefill("uuid", t.UUIDOverride), Placeholder: t.Facts.UUID,
-			Hint: "Empty: the UUID of the board. An install can also make a random one.",
+			Hint: "Default: the mainboard’s UUID. An install can also generate one.",
 		}),
-		Steps:    []string{"The next install writes this UUID into META.", "Disks that Talos encrypts by nodeID then open only with this UUID."},
-		Refusals: []string{"A UUID that is not a proper one, or belongs to another server, is refused."},
-		Command:  serverCommand("Set the UUID", t.Server, "override-uuid", uuid, formatServerCall("PATCH", "", t.Server, map[string]any{"uuidOverride": uuid})),
+		Steps:    []string{"The next install writes this UUID into META.", "Disks encrypted with nodeID can then be unlocked only with this UUID."},
+		Refusals: []string{"The UUID must be valid, and must not belong to another server."},
+		Command:  serverCommand("Override the UUID", t.Server, "override-uuid", uuid, formatServerCall("PATCH", "", t.Server, map[string]any{"uuidOverride": uuid})),
 	}
 	if t.IsNode() {
-		d.Problem = t.Name + " is a node of " + t.Cluster + ", so its UUID must stay. Take it out of its cluster first."
+		d.Problem = t.Name + " is a node of " + t.Cluster + ", so its UUID cannot change. Detach it from its cluster first."
 	}
 	return d
 }
@@ -34,26 +34,26 @@ func (s *Site) OverrideUUID(w http.ResponseWriter, r *http.Request) error {
 		return s.RejectForm(w, r, s.actionLoader(describeUUIDOverride), err)
 	}
 	if v.UUIDOverride == "" {
-		return s.RedirectDone(w, r, "/servers/"+v.ID, "The next install leaves Talos the UUID of the board")
+		return s.RedirectDone(w, r, "/servers/"+v.ID, "The next install uses the mainboard’s UUID")
 	}
-	return s.RedirectDone(w, r, "/servers/"+v.ID, "The next install gives Talos UUID "+v.UUIDOverride)
+	return s.RedirectDone(w, r, "/servers/"+v.ID, "The next install uses UUID "+v.UUIDOverride)
 }
 
 func describeUUIDRecovery(t actionTarget) actionData {
 	uuid := cmp.Or(t.LastNodeUUID, "UUID")
 	return actionData{
-		Name: "recover-uuid", Title: "Give Talos on " + t.Name + " its UUID back", Button: "Restart " + t.Name + " and write the UUID",
-		Summary: "After a new mainboard, this opens the disks that Talos encrypted by nodeID. What runs on the server now stops without warning.",
+		Name: "recover-uuid", Title: "Recover the UUID of " + t.Name, Button: "Restart " + t.Name + " and write the UUID",
+		Summary: "Unlocks disks encrypted with nodeID after a mainboard replacement. Running workloads stop without warning.",
 		Fields: page.TextField(page.Field{
 			Form: "recover-uuid", Name: "uuid", Label: "UUID", Value: t.prefill("uuid", t.LastNodeUUID),
-			Hint: "The UUID that Talos had before. Hetzner’s support knows the UUID of the old board.",
+			Hint: "The previous UUID. Hetzner support can provide the old mainboard’s UUID.",
 		}),
 		Steps: append(rescueBootSteps(t.Server),
-			"META on the disk of its Talos gets the old UUID. Nothing else on the disk changes.",
-			"Talos boots. The operation waits until the node answers with this UUID, and Kubernetes knows it.",
+			"The old UUID is written to the META partition. Nothing else on the disk changes.",
+			"Talos boots. The operation waits until the node reports this UUID and is registered in Kubernetes.",
 		),
-		Refusals: []string{"The UUID of another server is refused. If several disks have a Talos, the operation stops before it writes."},
-		Command:  serverCommand("Give Talos its UUID back", t.Server, "recover-uuid", "--uuid "+uuid, formatServerCall("POST", "/recover-uuid", t.Server, map[string]any{"uuid": uuid})),
+		Refusals: []string{"Another server’s UUID is rejected. If several disks contain Talos, the operation fails before it writes."},
+		Command:  serverCommand("Recover its UUID", t.Server, "recover-uuid", "--uuid "+uuid, formatServerCall("POST", "/recover-uuid", t.Server, map[string]any{"uuid": uuid})),
 	}
 }
 

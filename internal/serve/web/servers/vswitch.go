@@ -21,15 +21,15 @@ func (s *Site) loadVSwitchPage(r *http.Request) (page.View, error) {
 
 	d := actionData{
 		Name: "vswitch", Title: "Move " + t.Name + " to another vSwitch", Button: "Move " + t.Name,
-		Summary:  "Its connections over its present vSwitch end.",
+		Summary:  "Connections over its current vSwitch are dropped.",
 		Fields:   page.SelectField(page.Field{Form: "vswitch", Name: "vswitch", Label: "vSwitch", Value: t.prefill("vswitch", t.VSwitchID), Options: options}),
-		Steps:    []string{"Robot takes " + t.Name + " out of every other vSwitch.", "Robot puts it into the chosen one. Each change takes 10 to 120 seconds."},
-		Refusals: []string{"A node that would lose the private network of its cluster is refused."},
+		Steps:    []string{"Robot detaches " + t.Name + " from all other vSwitches.", "Robot attaches it to the selected one. Each change takes 10 to 120 seconds."},
+		Refusals: []string{"A node is not moved if it would lose its cluster’s private network."},
 		Command:  serverCommand("Move it", t.Server, "vswitch", "VSWITCH", formatServerCall("PATCH", "", t.Server, map[string]any{"vSwitch": "VSWITCH-ID"})),
 	}
 	switch {
 	case t.Provider != fleet.HetznerRobot:
-		d.Problem = "Only a dedicated server of Robot can be in a vSwitch."
+		d.Problem = "Only dedicated (Robot) servers can join a vSwitch."
 	case len(options) == 0:
 		d.Problem = "Its account has no vSwitch. Create one in Robot, then sync the account."
 	}

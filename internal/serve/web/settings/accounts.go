@@ -79,19 +79,19 @@ func (s *Site) LoadAccountsPage(r *http.Request) (page.View, error) {
 	}
 
 	return page.View{
-		Title: "Accounts", Section: "/settings", Crumbs: []page.Crumb{{Name: "Settings", Href: "/settings"}}, Address: "/accounts",
+		Title: "Providers", Section: "/settings", Crumbs: []page.Crumb{{Name: "Settings", Href: "/settings"}}, Address: "/accounts",
 		Body:  func([]fleet.LogLine) templ.Component { return accountsPage(d) },
 		Parts: []page.Part{page.NewPart("accounts-table", d.Rows, accountsTable)}, ReloadOn: page.MatchTables("accounts"),
 		Sheet: func() (page.Sheet, error) { return budgetSheet(d.Rows), nil },
 		Commands: []page.Command{
 			{Label: "List the accounts", CLI: "account list", API: "GET /api/v1/accounts"},
 			{Label: "Add an account", CLI: "account add --name NAME --token-stdin < token", API: `POST /api/v1/accounts {"name": "NAME", "provider": "hetzner_cloud", "token": "…"}`},
-			{Label: "Test the credentials of accounts", CLI: "account check ACCOUNT", API: "POST /api/v1/accounts/ACCOUNT/check"},
-			{Label: "Show how many calls are left", CLI: "account rate-limits", API: "GET /api/v1/accounts/ACCOUNT/budgets"},
-			{Label: "Change the credentials of an account", CLI: "account rotate ACCOUNT --token-stdin < token", API: `PUT /api/v1/accounts/ACCOUNT/credentials {"token": "…"}`},
-			{Label: "List their servers now", CLI: "server sync", API: "POST /api/v1/servers/sync"},
-			{Label: "List what costs money and belongs to nobody", CLI: "orphan list", API: "GET /api/v1/leftovers"},
-			{Label: "Forget an account", CLI: "account remove ACCOUNT", API: "DELETE /api/v1/accounts/ACCOUNT"},
+			{Label: "Test an account’s credentials", CLI: "account check ACCOUNT", API: "POST /api/v1/accounts/ACCOUNT/check"},
+			{Label: "Show the rate limits", CLI: "account rate-limits", API: "GET /api/v1/accounts/ACCOUNT/budgets"},
+			{Label: "Rotate an account’s credentials", CLI: "account rotate ACCOUNT --token-stdin < token", API: `PUT /api/v1/accounts/ACCOUNT/credentials {"token": "…"}`},
+			{Label: "Sync their servers", CLI: "server sync", API: "POST /api/v1/servers/sync"},
+			{Label: "List orphaned resources", CLI: "orphan list", API: "GET /api/v1/leftovers"},
+			{Label: "Remove an account", CLI: "account remove ACCOUNT", API: "DELETE /api/v1/accounts/ACCOUNT"},
 		},
 	}, nil
 }
@@ -123,11 +123,11 @@ func (s *Site) loadAccountRow(ctx context.Context, a fleet.Account) (row account
 func budgetStatus(left, calls int) page.Status {
 	switch {
 	case left == 0:
-		return page.Status{Tone: page.Broken, Label: "Used up", Detail: ""}
+		return page.Status{Tone: page.Broken, Label: "Exhausted", Detail: ""}
 	case left*5 < calls:
-		return page.Status{Tone: page.Attention, Label: "Running short", Detail: ""}
+		return page.Status{Tone: page.Attention, Label: "Low", Detail: ""}
 	}
-	return page.Status{Tone: page.Ok, Label: "Enough", Detail: ""}
+	return page.Status{Tone: page.Ok, Label: "OK", Detail: ""}
 }
 
 func budgetSheet(rows []accountRow) page.Sheet {
@@ -177,7 +177,7 @@ func (s *Site) RotateCredentials(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadAccountsPage, err)
 	}
-	return s.RedirectDone(w, r, "/accounts", a.Name+" has its new credentials: revoke the old ones at Hetzner now")
+	return s.RedirectDone(w, r, "/accounts", a.Name+" uses the new credentials: revoke the old ones at Hetzner now")
 }
 
 // CheckAccount verifies the stored credentials.
@@ -186,7 +186,7 @@ func (s *Site) CheckAccount(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadAccountsPage, err)
 	}
-	return s.RedirectDone(w, r, "/accounts", "The credentials of "+a.Name+" work")
+	return s.RedirectDone(w, r, "/accounts", "The credentials of "+a.Name+" are valid")
 }
 
 // SyncAccount fetches the account's servers from the provider.
@@ -210,11 +210,11 @@ func (s *Site) RemoveAccount(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if err := page.CheckConfirmation(r, "forget account "+a.Name, a.Name); err != nil {
+	if err := page.CheckConfirmation(r, "remove account "+a.Name, a.Name); err != nil {
 		return s.RejectForm(w, r, s.LoadAccountsPage, err)
 	}
 	if err := s.Manager.RemoveAccount(r.Context(), access.Actor(r.Context()), a.ID); err != nil {
 		return s.RejectForm(w, r, s.LoadAccountsPage, err)
 	}
-	return s.RedirectDone(w, r, "/accounts", "Forgot account "+a.Name)
+	return s.RedirectDone(w, r, "/accounts", "Removed account "+a.Name)
 }

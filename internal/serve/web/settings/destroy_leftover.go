@@ -21,7 +21,7 @@ func (s *Site) LoadDeleteLeftoverPage(r *http.Request) (page.View, error) {
 	}
 	i := slices.IndexFunc(all.Items, func(l client.Leftover) bool { return l.IsServer() && l.ID == r.PathValue("id") })
 	if i < 0 {
-		return page.View{}, page.RedirectError{To: page.LeftoversURL, Message: "That server is not left over any more."}
+		return page.View{}, page.RedirectError{To: page.LeftoversURL, Message: "That server is no longer orphaned."}
 	}
 
 	l := all.Items[i]
@@ -30,7 +30,7 @@ func (s *Site) LoadDeleteLeftoverPage(r *http.Request) (page.View, error) {
 		Button: "Delete " + l.Name, LosesData: true, Small: true,
 	}
 	return page.View{
-		Title: form.Title, Section: "/settings", Crumbs: []page.Crumb{{Name: "Accounts", Href: "/accounts"}}, Address: form.Post,
+		Title: form.Title, Section: "/settings", Crumbs: []page.Crumb{{Name: "Providers", Href: "/accounts"}}, Address: form.Post,
 		Body: func([]fleet.LogLine) templ.Component { return deleteLeftoverPage(form, l) },
 		Commands: []page.Command{{
 			Label: "Delete it", CLI: "orphan delete " + l.Account.Name + " " + l.Name, API: "POST /api/v1" + form.Post + ` {"name": "` + l.Name + `"}`,

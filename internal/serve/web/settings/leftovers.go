@@ -37,9 +37,9 @@ func leftoverURL(l client.Leftover, action string) string {
 func describeLeftover(l client.Leftover) string {
 	switch l.Kind {
 	case client.UnknownServer:
-		return "The manager has created this server, but has no order for it. It may be a running node."
+		return "The manager created this server, but has no order for it. It may be a running node."
 	case client.IdleServer:
-		return "The manager has created this server, and it is in no cluster."
+		return "The manager created this server, and it is not in a cluster."
 	}
 	return fleet.AsSentence(l.Next)
 }
@@ -50,7 +50,7 @@ func leftoverFacts(l client.Leftover) string {
 		kind = "server"
 	}
 	if l.Net != "" {
-		price = l.Net + " " + l.Currency + " net a month"
+		price = l.Net + " " + l.Currency + " net per month"
 	}
 	return page.JoinNonEmpty(kind, l.Detail, l.Location, "account "+l.Account.Name, price)
 }
@@ -62,5 +62,5 @@ func (s *Site) TakeOverLeftover(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadAccountsPage, err)
 	}
-	return s.RedirectDone(w, r, "/servers/"+v.ID, "Took over "+v.Name+". Nothing has changed on the server.")
+	return s.RedirectDone(w, r, "/servers/"+v.ID, "Adopted "+v.Name+". The server was not modified.")
 }

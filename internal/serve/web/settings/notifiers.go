@@ -31,7 +31,7 @@ func (s *Site) LoadNotifiersPage(r *http.Request) (page.View, error) {
 		Body:  func([]fleet.LogLine) templ.Component { return notifiersPage(d) },
 		Parts: []page.Part{page.NewPart("notifiers", d, notifierList)}, ReloadOn: page.MatchTables("notifiers"),
 		Sheet: func() (page.Sheet, error) {
-			out := page.Sheet{Name: "notifiers", Columns: []string{"name", "kind", "address", "quiet", "time zone", "problem"}}
+			out := page.Sheet{Name: "notifiers", Title: "alert channels", Columns: []string{"name", "kind", "address", "quiet", "time zone", "problem"}}
 			for _, n := range all {
 				out.Rows = append(out.Rows, []string{n.Name, string(n.Kind), n.RedactedAddress(), strings.Join(n.QuietHours, ", "), n.TimeZone, n.Problem})
 			}
@@ -40,9 +40,9 @@ func (s *Site) LoadNotifiersPage(r *http.Request) (page.View, error) {
 		Commands: []page.Command{
 			{Label: "List the alert channels", CLI: "alert-channel list", API: "GET /api/v1/notifiers"},
 			{Label: "Add an alert channel", CLI: "alert-channel add NAME --kind slack --address-stdin < address", API: `POST /api/v1/notifiers {"name": "NAME", "kind": "slack", "address": "…"}`},
-			{Label: "Change an alert channel", CLI: "alert-channel update NAME --quiet 'daily 22:00-07:00'", API: `PATCH /api/v1/notifiers/NAME {"quiet": ["daily 22:00-07:00"]}`},
+			{Label: "Update an alert channel", CLI: "alert-channel update NAME --quiet 'daily 22:00-07:00'", API: `PATCH /api/v1/notifiers/NAME {"quiet": ["daily 22:00-07:00"]}`},
 			{Label: "Send a test message", CLI: "alert-channel test NAME", API: "POST /api/v1/notifiers/NAME/test"},
-			{Label: "Forget an alert channel", CLI: "alert-channel remove NAME", API: "DELETE /api/v1/notifiers/NAME"},
+			{Label: "Remove an alert channel", CLI: "alert-channel remove NAME", API: "DELETE /api/v1/notifiers/NAME"},
 		},
 	}, err
 }
@@ -50,14 +50,14 @@ func (s *Site) LoadNotifiersPage(r *http.Request) (page.View, error) {
 func notifierKindOptions() []page.Option {
 	return []page.Option{
 		{Value: string(fleet.Slack), Name: "Slack, Mattermost, Rocket.Chat, Discord"},
-		{Value: string(fleet.Email), Name: "E-mail"},
+		{Value: string(fleet.Email), Name: "Email"},
 		{Value: string(fleet.Ntfy), Name: "ntfy"},
-		{Value: string(fleet.Webhook), Name: "Webhook with JSON"},
+		{Value: string(fleet.Webhook), Name: "JSON webhook"},
 	}
 }
 
 func notifierKindLabel(kind fleet.NotifierKind) string {
-	return map[fleet.NotifierKind]string{fleet.Slack: "Slack, or alike", fleet.Email: "E-mail", fleet.Ntfy: "ntfy", fleet.Webhook: "Webhook"}[kind]
+	return map[fleet.NotifierKind]string{fleet.Slack: "Slack-compatible", fleet.Email: "Email", fleet.Ntfy: "ntfy", fleet.Webhook: "Webhook"}[kind]
 }
 
 // describeSchedule describes which messages a notifier gets and when.
@@ -68,11 +68,11 @@ func describeSchedule(n fleet.Notifier) string {
 	}
 	switch {
 	case n.UrgentOnly:
-		return "Only what is urgent"
+		return "Urgent alerts only"
 	case len(n.QuietHours) > 0:
-		return "Everything; " + strings.Join(n.QuietHours, ", ") + " (" + zone + ") only what is urgent"
+		return "All alerts; urgent only during " + strings.Join(n.QuietHours, ", ") + " (" + zone + ")"
 	}
-	return "Everything, at any time"
+	return "All alerts"
 }
 
 // AddNotifier sends a test message and stores the notifier if it is accepted.
@@ -85,7 +85,7 @@ func (s *Site) AddNotifier(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadNotifiersPage, err)
 	}
-	return s.RedirectDone(w, r, "/notifiers", n.Name+" was sent a test message, and gets alerts from now on")
+	return s.RedirectDone(w, r, "/notifiers", n.Name+" accepted a test message, and now receives alerts")
 }
 
 // UpdateNotifier updates a notifier. An empty address field keeps the current address.
@@ -102,7 +102,7 @@ func (s *Site) UpdateNotifier(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadNotifiersPage, err)
 	}
-	return s.RedirectDone(w, r, "/notifiers", n.Name+" is changed")
+	return s.RedirectDone(w, r, "/notifiers", n.Name+" was updated")
 }
 
 // TestNotifier sends a test message.

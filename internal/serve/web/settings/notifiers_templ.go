@@ -5,8 +5,10 @@ package settings
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import "github.com/a-h/templ"
-import templruntime "github.com/a-h/templ/runtime"
+import (
+	"github.com/a-h/templ"
+	templruntime "github.com/a-h/templ/runtime"
+)
 
 import (
 	"strconv"
@@ -58,15 +60,15 @@ func notifiersPage(d notifiersData) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = page.TextField(page.Field{Form: "notifier", Name: "name", Label: "Name", Required: true, Placeholder: "ops", Hint: "Any name of a–z, 0–9 and “-”."}).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.TextField(page.Field{Form: "notifier", Name: "name", Label: "Name", Required: true, Placeholder: "ops", Hint: "a–z, 0–9 and “-”."}).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = page.SelectField(page.Field{Form: "notifier", Name: "kind", Label: "Kind", Value: string(fleet.Slack), Options: notifierKindOptions()}).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.SelectField(page.Field{Form: "notifier", Name: "kind", Label: "Type", Value: string(fleet.Slack), Options: notifierKindOptions()}).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = page.TextField(page.Field{Form: "notifier", Name: "address", Label: "Address", Required: true, Placeholder: "https://hooks.slack.com/services/…", Hint: "Webhook of the chat, https://ntfy.sh/TOPIC, or e-mail addresses. E-mail needs the setting MAIL_SERVER."}).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.TextField(page.Field{Form: "notifier", Name: "address", Label: "Address", Required: true, Placeholder: "https://hooks.slack.com/services/…", Hint: "A webhook URL, https://ntfy.sh/TOPIC, or email addresses. Email requires the MAIL_SERVER setting."}).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -74,7 +76,7 @@ func notifiersPage(d notifiersData) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 3, "<button data-busy=\"Sending a test message…\">Send a test message, and add</button></form>")
+				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 3, "<button data-busy=\"Sending a test message…\">Test and add</button></form>")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -119,11 +121,11 @@ func scheduleFields(form string, n fleet.Notifier) templ.Component {
 			templ_7745c5c3_Var3 = templ.NopComponent
 		}
 		ctx = templ.ClearChildren(ctx)
-		templ_7745c5c3_Err = page.TextField(page.Field{Form: form, Name: "quiet", Label: "Quiet hours", Value: strings.Join(n.QuietHours, ", "), Placeholder: "daily 22:00-07:00", Hint: "During these hours only urgent alerts are sent. The others follow afterwards."}).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.TextField(page.Field{Form: form, Name: "quiet", Label: "Quiet hours", Value: strings.Join(n.QuietHours, ", "), Placeholder: "daily 22:00-07:00", Hint: "Only urgent alerts are sent during these hours. The rest are sent afterward."}).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = page.TextField(page.Field{Form: form, Name: "zone", Label: "Their time zone", Value: n.TimeZone, Placeholder: "Europe/Berlin", Hint: "Empty: UTC."}).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.TextField(page.Field{Form: form, Name: "zone", Label: "Time zone", Value: n.TimeZone, Placeholder: "Europe/Berlin", Hint: "Default: UTC."}).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -137,7 +139,7 @@ func scheduleFields(form string, n fleet.Notifier) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		}
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 7, "> Only what is urgent, at any time</label>")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 7, "> Urgent alerts only</label>")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -212,7 +214,7 @@ func editNotifierPanel(n fleet.Notifier) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.TextField(page.Field{Form: "change-" + n.ID, Name: "address", Label: "New address", Hint: "Empty: it stays. A new one must accept a test message."}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.TextField(page.Field{Form: "change-" + n.ID, Name: "address", Label: "New address", Hint: "Leave empty to keep it. A new address must accept a test message."}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -226,7 +228,7 @@ func editNotifierPanel(n fleet.Notifier) templ.Component {
 			}
 			return nil
 		})
-		templ_7745c5c3_Err = page.ActionPanel("change-"+n.ID, "Change").Render(templ.WithChildren(ctx, templ_7745c5c3_Var5), templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.ActionPanel("change-"+n.ID, "Edit").Render(templ.WithChildren(ctx, templ_7745c5c3_Var5), templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -272,13 +274,13 @@ func notifierList(d notifiersData) templ.Component {
 					}()
 				}
 				ctx = templ.InitializeContext(ctx)
-				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 13, "<p>An alert channel gets one message when something needs a person, and one when it is over: an install that asks, a roll-out that stopped, a cluster that is not healthy.</p>")
+				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 13, "<p>An alert channel is notified when something needs attention, and again when it is resolved: an install that needs input, a failed rollout, an unhealthy cluster.</p>")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
 				return nil
 			})
-			templ_7745c5c3_Err = page.EmptyState("No alert channel yet").Render(templ.WithChildren(ctx, templ_7745c5c3_Var9), templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.EmptyState("No alert channels yet").Render(templ.WithChildren(ctx, templ_7745c5c3_Var9), templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -315,12 +317,12 @@ func notifierList(d notifiersData) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			if n.Problem != "" {
-				templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: page.Broken, Label: "Does not arrive"}).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: page.Broken, Label: "Delivery failed"}).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
 			} else {
-				templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: page.Ok, Label: "Works"}).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: page.Ok, Label: "Working"}).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -375,7 +377,7 @@ func notifierList(d notifiersData) templ.Component {
 				}
 				return nil
 			})
-			templ_7745c5c3_Err = page.FactRow("Kind").Render(templ.WithChildren(ctx, templ_7745c5c3_Var13), templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.FactRow("Type").Render(templ.WithChildren(ctx, templ_7745c5c3_Var13), templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -437,7 +439,7 @@ func notifierList(d notifiersData) templ.Component {
 				}
 				return nil
 			})
-			templ_7745c5c3_Err = page.FactRow("Gets").Render(templ.WithChildren(ctx, templ_7745c5c3_Var17), templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.FactRow("Receives").Render(templ.WithChildren(ctx, templ_7745c5c3_Var17), templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}

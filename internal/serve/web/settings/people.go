@@ -35,19 +35,19 @@ func (s *Site) LoadPeoplePage(r *http.Request) (v page.View, err error) {
 	}
 	d.Clusters, err = s.Store.ClusterNames(r.Context())
 	return page.View{
-		Title: "People", Section: "/settings", Crumbs: []page.Crumb{{Name: "Settings", Href: "/settings"}}, Address: "/people",
+		Title: "Users", Section: "/settings", Crumbs: []page.Crumb{{Name: "Settings", Href: "/settings"}}, Address: "/people",
 		Body:  func([]fleet.LogLine) templ.Component { return peoplePage(d) },
 		Parts: []page.Part{page.NewPart("people", d.All, peopleTable)}, ReloadOn: page.MatchTables("people", "sessions", "settings"),
 		Sheet: func() (page.Sheet, error) {
-			out := page.Sheet{Name: "people", Columns: []string{"name", "roles", "login", "last login"}}
+			out := page.Sheet{Name: "people", Title: "users", Columns: []string{"name", "roles", "login", "last login"}}
 			for _, p := range d.All {
 				out.Rows = append(out.Rows, []string{p.Name, access.DescribeBindings(p.AllRoles()), string(p.Login), page.SheetTime(p.LoginAt)})
 			}
 			return out, nil
 		},
 		Commands: []page.Command{
-			{Label: "List the people", CLI: "user list", API: "GET /api/v1/people"},
-			{Label: "Add a person", CLI: "user add NAME --role reader", API: `POST /api/v1/people {"name": "NAME", "roles": [{"role": "reader"}]}`},
+			{Label: "List the users", CLI: "user list", API: "GET /api/v1/people"},
+			{Label: "Add a user", CLI: "user add NAME --role reader", API: `POST /api/v1/people {"name": "NAME", "roles": [{"role": "reader"}]}`},
 			{Label: "List all sessions", CLI: "session list", API: "GET /api/v1/sessions"},
 		},
 	}, err
@@ -111,7 +111,7 @@ func (s *Site) loadPersonPage(r *http.Request, ref string) (v page.View, err err
 	}
 	d.Clusters, err = s.Store.ClusterNames(ctx)
 	return page.View{
-		Title: d.Name, Section: "/settings", Crumbs: []page.Crumb{{Name: "Settings", Href: "/settings"}, {Name: "People", Href: "/people"}},
+		Title: d.Name, Section: "/settings", Crumbs: []page.Crumb{{Name: "Settings", Href: "/settings"}, {Name: "Users", Href: "/people"}},
 		Address: personURL(d.Name), Commands: personCommands(d),
 		Body: func([]fleet.LogLine) templ.Component { return personPage(d) },
 	}, err
@@ -120,17 +120,17 @@ func (s *Site) loadPersonPage(r *http.Request, ref string) (v page.View, err err
 func personCommands(d personData) []page.Command {
 	api := "/api/v1" + personURL(d.Name)
 	all := []page.Command{
-		{Label: "Show the person", CLI: "user show " + d.Name, API: "GET " + api},
-		{Label: "List what may stay open", CLI: "cluster access remaining --user " + d.Name, API: "GET /api/v1/remaining-access?person=" + url.QueryEscape(d.Name)},
-		{Label: "End all their sessions", CLI: "session revoke --user " + d.Name, API: "DELETE " + api + "/sessions"},
+		{Label: "Show the user", CLI: "user show " + d.Name, API: "GET " + api},
+		{Label: "List outstanding credentials", CLI: "cluster access remaining --user " + d.Name, API: "GET /api/v1/remaining-access?person=" + url.QueryEscape(d.Name)},
+		{Label: "Revoke all their sessions", CLI: "session revoke --user " + d.Name, API: "DELETE " + api + "/sessions"},
 	}
 	if d.isAdmin() {
-		return append(all, page.Command{Label: "Switch admin off", CLI: "user disable-admin", API: "POST " + api + "/disable"})
+		return append(all, page.Command{Label: "Disable admin", CLI: "user disable-admin", API: "POST " + api + "/disable"})
 	}
 	return append(all,
-		page.Command{Label: "Give a role", CLI: "user update " + d.Name + " --role reader", API: "PATCH " + api + ` {"roles": [{"role": "reader"}]}`},
+		page.Command{Label: "Grant a role", CLI: "user update " + d.Name + " --role reader", API: "PATCH " + api + ` {"roles": [{"role": "reader"}]}`},
 		page.Command{Label: "Reset the password", CLI: "user reset " + d.Name, API: "POST " + api + "/reset {}"},
-		page.Command{Label: "Remove the person", CLI: "user remove " + d.Name, API: "DELETE " + api},
+		page.Command{Label: "Remove the user", CLI: "user remove " + d.Name, API: "DELETE " + api},
 	)
 }
 
@@ -148,7 +148,7 @@ func (s *Site) UpdatePerson(w http.ResponseWriter, r *http.Request) error {
 	if p.ID == rights.CallerOf(r.Context()).PersonID { // who may no longer open that page
 		to = "/profile"
 	}
-	return s.RedirectDone(w, r, to, "The roles of "+p.Name+" are changed")
+	return s.RedirectDone(w, r, to, "The roles of "+p.Name+" were updated")
 }
 
 func (s *Site) ResetPerson(w http.ResponseWriter, r *http.Request) error {
@@ -171,7 +171,7 @@ func (s *Site) RemovePerson(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadPersonPage, err)
 	}
-	text := "Removed " + p.Name + ", and ended their sessions"
+	text := "Removed " + p.Name + ", and revoked their sessions"
 	if len(tokens) > 0 {
 		text += " and the tokens " + fleet.JoinTruncated(tokens, 20)
 	}
@@ -193,12 +193,12 @@ func (s *Site) EndPersonSessions(w http.ResponseWriter, r *http.Request) (err er
 }
 
 func (s *Site) DisableAdmin(w http.ResponseWriter, r *http.Request) error {
-	err := page.CheckConfirmation(r, "switch admin off", rights.FirstAdministrator)
+	err := page.CheckConfirmation(r, "disable admin", rights.FirstAdministrator)
 	if err == nil {
 		err = s.Access.DisableFirstAdministrator(r.Context())
 	}
 	if err != nil {
 		return s.RejectForm(w, r, func(r *http.Request) (page.View, error) { return s.loadPersonPage(r, rights.FirstAdministrator) }, err)
 	}
-	return s.RedirectDone(w, r, "/people", "Switched admin off")
+	return s.RedirectDone(w, r, "/people", "Disabled admin")
 }

@@ -68,11 +68,11 @@ func (s *Site) LoadProfilePage(r *http.Request) (v page.View, err error) {
 
 	d.Sessions.All, err = s.Access.Sessions(ctx, caller.PersonID)
 	return page.View{
-		Title: "Your login", Address: "/profile",
+		Title: "Profile", Address: "/profile",
 		Body: func([]fleet.LogLine) templ.Component { return profilePage(d) },
 		Commands: []page.Command{
 			{Label: "List the sessions", CLI: "session list", API: "GET /api/v1/sessions"},
-			{Label: "End a session", CLI: "session revoke ID", API: "DELETE /api/v1/sessions/ID"},
+			{Label: "Revoke a session", CLI: "session revoke ID", API: "DELETE /api/v1/sessions/ID"},
 		},
 	}, err
 }
@@ -104,7 +104,7 @@ func (s *Site) ChangePassword(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return s.rejectProfileForm(w, r, err)
 	}
-	return s.RedirectDone(w, r, "/profile", "Your password is changed, and your other sessions have ended")
+	return s.RedirectDone(w, r, "/profile", "Changed your password and revoked your other sessions")
 }
 
 // AddFactor sets up the second factor. The result page shows the recovery codes for a few minutes.
@@ -121,7 +121,7 @@ func (s *Site) RemoveFactor(w http.ResponseWriter, r *http.Request) error {
 	if err := s.Access.RemoveFactor(w, r, r.PostFormValue("password")); err != nil {
 		return s.rejectProfileForm(w, r, err)
 	}
-	return s.RedirectDone(w, r, "/profile", "Your second factor is removed")
+	return s.RedirectDone(w, r, "/profile", "Disabled two-factor authentication")
 }
 
 func (s *Site) EndOwnSession(w http.ResponseWriter, r *http.Request) error {

@@ -34,11 +34,11 @@ func (s *Site) LoadSettingsPage(r *http.Request) (page.View, error) {
 		Title: "Settings", Section: "/settings", Address: "/settings",
 		Body: func([]fleet.LogLine) templ.Component { return settingsPage(d) },
 		Commands: []page.Command{
-			{Label: "Print the program's version", CLI: "version", API: "GET /api/v1/version"},
-			{Label: "Test the public address", CLI: "address check", API: "POST /api/v1/address/check"},
-			{Label: "Show the SSH key of rescue systems", CLI: "ssh-key show", API: "GET /api/v1/ssh-key"},
+			{Label: "Print the version", CLI: "version", API: "GET /api/v1/version"},
+			{Label: "Test the public URL", CLI: "address check", API: "POST /api/v1/address/check"},
+			{Label: "Show the rescue SSH key", CLI: "ssh-key show", API: "GET /api/v1/ssh-key"},
 			{Label: "Export the fleet", CLI: "export", API: "POST /api/v1/fleet/export {}"},
-			{Label: "List what happened", CLI: "event list", API: "GET /api/v1/events"},
+			{Label: "List events", CLI: "event list", API: "GET /api/v1/events"},
 		},
 	}
 

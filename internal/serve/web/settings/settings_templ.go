@@ -5,8 +5,10 @@ package settings
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import "github.com/a-h/templ"
-import templruntime "github.com/a-h/templ/runtime"
+import (
+	"github.com/a-h/templ"
+	templruntime "github.com/a-h/templ/runtime"
+)
 
 import (
 	"github.com/talos-manager/talos-manager/client"
@@ -41,7 +43,7 @@ func settingsPage(d settingsData) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		if page.MayAnywhere(ctx, "show-settings") {
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 2, "<p class=\"sentence\"><span>To change a setting with a name like <code>HOST</code>, change it where the manager starts, and restart the manager.</span></p>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 2, "<p class=\"sentence\"><span>To change a setting such as <code>HOST</code>, update the manager’s environment or flags, and restart it.</span></p>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -59,7 +61,7 @@ func settingsPage(d settingsData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = settingsTable("images", "Images of Talos", d.Settings.ImageSettings()).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = settingsTable("images", "Talos images", d.Settings.ImageSettings()).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -136,25 +138,25 @@ func addressCard(d settingsData) templ.Component {
 			templ_7745c5c3_Var2 = templ.NopComponent
 		}
 		ctx = templ.ClearChildren(ctx)
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 9, "<section class=\"card\" id=\"settings-address\" aria-labelledby=\"address-title\"><h2 id=\"address-title\">Public address</h2>")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 9, "<section class=\"card\" id=\"settings-address\" aria-labelledby=\"address-title\"><h2 id=\"address-title\">Public URL</h2>")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
 		if d.Settings.URL == "" {
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 10, "<p>No address is set, and installs work without one. ")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 10, "<p>No URL is set. Installs work without one. ")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 			var templ_7745c5c3_Var3 string
 			templ_7745c5c3_Var3, templ_7745c5c3_Err = templ.JoinStringErrs(fleet.Push.Note())
 			if templ_7745c5c3_Err != nil {
-				return templ.Error{Err: templ_7745c5c3_Err, FileName: `settings/settings.templ`, Line: 46, Col: 75}
+				return templ.Error{Err: templ_7745c5c3_Err, FileName: `settings/settings.templ`, Line: 46, Col: 67}
 			}
 			_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var3))
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 11, "</p><p>With a public address in <code>HOST</code>, each server fetches its config with a one-time code.</p>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 11, "</p><p>With a public URL in <code>HOST</code>, each server fetches its config with a one-time code.</p>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -172,12 +174,12 @@ func addressCard(d settingsData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 13, "</span> is where people find this page, and where servers fetch their machine config during an install. It is the setting <code>HOST</code>. If it is private, the manager sends servers without a private network their configs.</p>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 13, "</span> is the console’s URL, and where servers fetch their machine config during an install. It is set by <code>HOST</code>. If it is private, the manager pushes configs to servers without a private network.</p>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 			if page.MayAnywhere(ctx, "check-address") {
-				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 14, "<form method=\"get\" action=\"/settings\"><input type=\"hidden\" name=\"ask\" value=\"now\"> <button data-busy=\"Asking…\">Test it from here</button></form>")
+				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 14, "<form method=\"get\" action=\"/settings\"><input type=\"hidden\" name=\"ask\" value=\"now\"> <button data-busy=\"Testing…\">Test URL</button></form>")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -257,7 +259,7 @@ func addressCard(d settingsData) templ.Component {
 					return templ_7745c5c3_Err
 				}
 			}
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 24, "</ul><p class=\"hint\">This test does not see whether a firewall blocks servers at Hetzner, which address their DNS gives them, and whether Talos trusts the certificate. The first install shows it: its log says when the machine asked for its config.</p>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 24, "</ul><p class=\"hint\">The test runs from the manager. It cannot tell whether a firewall blocks your servers, how their DNS resolves the name, or whether Talos trusts the certificate. The first install’s log shows when the server requested its config.</p>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -273,11 +275,11 @@ func addressCard(d settingsData) templ.Component {
 func addressCheckStatus(c client.AddressCheck) page.Status {
 	switch {
 	case c.Problem == "":
-		return page.Status{Tone: page.Ok, Label: "Good", Detail: ""}
+		return page.Status{Tone: page.Ok, Label: "Passed", Detail: ""}
 	case c.Warning:
-		return page.Status{Tone: page.Attention, Label: "Look at it", Detail: ""}
+		return page.Status{Tone: page.Attention, Label: "Warning", Detail: ""}
 	}
-	return page.Status{Tone: page.Broken, Label: "Fails", Detail: ""}
+	return page.Status{Tone: page.Broken, Label: "Failed", Detail: ""}
 }
 
 func settingsTable(id, title string, all []records.Setting) templ.Component {
@@ -418,7 +420,7 @@ func aboutCard(d settingsData) templ.Component {
 			templ_7745c5c3_Var15 = templ.NopComponent
 		}
 		ctx = templ.ClearChildren(ctx)
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 35, "<section class=\"card\" aria-labelledby=\"about-title\"><h2 id=\"about-title\">This program</h2><dl class=\"facts\">")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 35, "<section class=\"card\" aria-labelledby=\"about-title\"><h2 id=\"about-title\">About</h2><dl class=\"facts\">")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -503,7 +505,7 @@ func aboutCard(d settingsData) templ.Component {
 				}
 				return nil
 			})
-			templ_7745c5c3_Err = page.FactRow("Who did what").Render(templ.WithChildren(ctx, templ_7745c5c3_Var20), templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.FactRow("Activity").Render(templ.WithChildren(ctx, templ_7745c5c3_Var20), templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -539,7 +541,7 @@ func aboutCard(d settingsData) templ.Component {
 			}
 			return nil
 		})
-		templ_7745c5c3_Err = page.FactRow("Newest Talos it knows").Render(templ.WithChildren(ctx, templ_7745c5c3_Var21), templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.FactRow("Latest known Talos").Render(templ.WithChildren(ctx, templ_7745c5c3_Var21), templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -574,7 +576,7 @@ func aboutCard(d settingsData) templ.Component {
 			}
 			return nil
 		})
-		templ_7745c5c3_Err = page.FactRow("With Kubernetes").Render(templ.WithChildren(ctx, templ_7745c5c3_Var23), templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.FactRow("Default Kubernetes").Render(templ.WithChildren(ctx, templ_7745c5c3_Var23), templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -636,7 +638,7 @@ func filesCard() templ.Component {
 			templ_7745c5c3_Var27 = templ.NopComponent
 		}
 		ctx = templ.ClearChildren(ctx)
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 44, "<section class=\"card\" aria-labelledby=\"files-title\"><h2 id=\"files-title\">The fleet in files</h2><p>The export describes all accounts, clusters, configs, schematics, rules, servers and alert channels, without their secrets.</p><p><a class=\"button\" href=\"/settings/fleet.yaml\">Download fleet.yaml</a></p><p class=\"hint\">With the secrets, encrypted to your age or SSH key:</p>")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 44, "<section class=\"card\" aria-labelledby=\"files-title\"><h2 id=\"files-title\">Declarative configuration (GitOps)</h2><p>The export describes all accounts, clusters, configs, schematics, rules, servers and alert channels, without their secrets.</p><p><a class=\"button\" href=\"/settings/fleet.yaml\">Download YAML</a></p><p class=\"hint\">To include secrets, encrypted to your age or SSH key:</p>")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -673,7 +675,7 @@ func rescueKeyCard(d settingsData) templ.Component {
 			templ_7745c5c3_Var28 = templ.NopComponent
 		}
 		ctx = templ.ClearChildren(ctx)
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 46, "<section class=\"card\" aria-labelledby=\"key-title\"><h2 id=\"key-title\">SSH key of rescue systems</h2>")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 46, "<section class=\"card\" aria-labelledby=\"key-title\"><h2 id=\"key-title\">Rescue SSH key</h2>")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -699,17 +701,17 @@ func rescueKeyCard(d settingsData) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		if d.Settings.CustomSSHKey {
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 49, "It is the setting <code>SSH_PRIVATE_KEY</code>. ")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 49, "It is set by <code>SSH_PRIVATE_KEY</code>. ")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 		} else {
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 50, "It was generated at the first start and is kept in the database, encrypted. ")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 50, "It was generated on first start, and is stored encrypted in the database. ")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 		}
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 51, "Talos Manager uploads it to each account, under the name talos-manager. If you added a server by hand, add the key there yourself.</p></section>")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 51, "It is uploaded to each account as talos-manager. For manually added servers, install the key yourself.</p></section>")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}

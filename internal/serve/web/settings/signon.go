@@ -45,10 +45,10 @@ func (s *Site) LoadSignOnPage(r *http.Request) (v page.View, err error) {
 		},
 		Commands: []page.Command{
 			{Label: "List the groups", CLI: "sso group list", API: "GET /api/v1/groups"},
-			{Label: "Give a role to a group", CLI: "sso group set NAME --role reader", API: `PUT /api/v1/groups {"name": "NAME", "roles": [{"role": "reader"}]}`},
-			{Label: "Take the roles from a group", CLI: "sso group remove NAME", API: "DELETE /api/v1/groups?name=NAME"},
-			{Label: "List who has logged in", CLI: "sso identity list", API: "GET /api/v1/identities"},
-			{Label: "Let a removed person in again", CLI: "sso identity unblock NAME", API: "POST /api/v1/identities/NAME/unblock"},
+			{Label: "Grant a role to a group", CLI: "sso group set NAME --role reader", API: `PUT /api/v1/groups {"name": "NAME", "roles": [{"role": "reader"}]}`},
+			{Label: "Revoke a group’s roles", CLI: "sso group remove NAME", API: "DELETE /api/v1/groups?name=NAME"},
+			{Label: "List the identities", CLI: "sso identity list", API: "GET /api/v1/identities"},
+			{Label: "Unblock a removed user", CLI: "sso identity unblock NAME", API: "POST /api/v1/identities/NAME/unblock"},
 		},
 	}, err
 }
@@ -60,13 +60,13 @@ func (s *Site) providerSettings() []records.Setting {
 	c := s.Access.SignOn.Config()
 	all := []records.Setting{
 		{Label: "Issuer", Value: c.Issuer, Env: "OIDC_ISSUER"},
-		{Label: "Client", Value: c.ClientID, Env: "OIDC_CLIENT_ID"},
-		{Label: "Claim with the groups", Value: c.GroupsClaim, Env: "OIDC_GROUPS_CLAIM"},
-		{Label: "Redirect address", Value: c.RedirectURL, Env: "HOST"},
+		{Label: "Client ID", Value: c.ClientID, Env: "OIDC_CLIENT_ID"},
+		{Label: "Groups claim", Value: c.GroupsClaim, Env: "OIDC_GROUPS_CLAIM"},
+		{Label: "Redirect URI", Value: c.RedirectURL, Env: "HOST"},
 		{Label: "Back-channel logout", Value: s.Access.SignOnURL(access.SignOnLogoutPath), Env: "HOST"},
 	}
 	if c.Domain != "" {
-		all = append(all, records.Setting{Label: "Only people of", Value: c.Domain, Env: "OIDC_DOMAIN"})
+		all = append(all, records.Setting{Label: "Allowed domain", Value: c.Domain, Env: "OIDC_DOMAIN"})
 	}
 	return all
 }
@@ -75,9 +75,9 @@ func (s *Site) providerSettings() []records.Setting {
 func identityStatus(i client.Identity) page.Status {
 	switch {
 	case i.Blocked:
-		return page.Status{Tone: page.Broken, Label: "Removed here"}
+		return page.Status{Tone: page.Broken, Label: "Blocked"}
 	case i.ConfirmedAt.IsZero():
-		return page.Status{Tone: page.Broken, Label: "Ended by the provider"}
+		return page.Status{Tone: page.Broken, Label: "Revoked by the provider"}
 	case i.Problem != "":
 		return page.Status{Tone: page.Attention, Label: "Check the provider"}
 	}
@@ -102,12 +102,12 @@ func (s *Site) RemoveGroup(w http.ResponseWriter, r *http.Request) error {
 	if err := s.Access.RemoveGroup(r.Context(), name); err != nil {
 		return s.RejectForm(w, r, s.LoadSignOnPage, err)
 	}
-	return s.RedirectDone(w, r, signOnPath, "Group "+name+" gives no role now")
+	return s.RedirectDone(w, r, signOnPath, "Group "+name+" no longer grants a role")
 }
 
 func (s *Site) UnblockIdentity(w http.ResponseWriter, r *http.Request) error {
 	if err := s.Access.UnblockIdentity(r.Context(), r.PathValue("ref")); err != nil {
 		return s.RejectForm(w, r, s.LoadSignOnPage, err)
 	}
-	return s.RedirectDone(w, r, signOnPath, r.PathValue("ref")+" may log in again")
+	return s.RedirectDone(w, r, signOnPath, r.PathValue("ref")+" can log in again")
 }

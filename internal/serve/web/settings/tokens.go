@@ -51,11 +51,11 @@ func (s *Site) LoadTokensPage(r *http.Request) (_ page.View, err error) {
 		Sheet: func() (page.Sheet, error) { return tokenSheet(d.All), nil },
 		Commands: []page.Command{
 			{Label: "List the API tokens", CLI: "token list", API: "GET /api/v1/tokens"},
-			{Label: "Create a token that only reads", CLI: "token create NAME --role reader", API: `POST /api/v1/tokens {"name": "NAME", "roles": [{"role": "reader"}]}`},
+			{Label: "Create a read-only token", CLI: "token create NAME --role reader", API: `POST /api/v1/tokens {"name": "NAME", "roles": [{"role": "reader"}]}`},
 			{Label: "Create one that expires", CLI: "token create NAME --expires 90d", API: `POST /api/v1/tokens {"name": "NAME", "expiresAt": "2030-01-31T00:00:00Z"}`},
-			{Label: "Give a token a new secret", CLI: "token renew NAME --overlap 24h", API: `POST /api/v1/tokens/NAME/renew {"overlapSeconds": 86400}`},
+			{Label: "Renew a token’s secret", CLI: "token renew NAME --overlap 24h", API: `POST /api/v1/tokens/NAME/renew {"overlapSeconds": 86400}`},
 			{Label: "Revoke an API token", CLI: "token delete NAME", API: "DELETE /api/v1/tokens/NAME"},
-			{Label: "Show your own rights", CLI: "whoami", API: "GET /api/v1/me"},
+			{Label: "Show your permissions", CLI: "whoami", API: "GET /api/v1/me"},
 		},
 	}, nil
 }
@@ -92,7 +92,7 @@ func tokenExpiryOptions() []page.Option {
 }
 
 func overlapOptions() []page.Option {
-	return []page.Option{{Value: "24", Name: "In a day"}, {Value: "168", Name: "In a week"}, {Value: "0", Name: "At once"}}
+	return []page.Option{{Value: "24", Name: "In a day"}, {Value: "168", Name: "In a week"}, {Value: "0", Name: "Immediately"}}
 }
 
 // tokenWarning returns the status of a token that has ended or ends soon.
@@ -100,7 +100,7 @@ func tokenWarning(t client.Token, now time.Time) (_ page.Status, ok bool) {
 	if !t.ExpiresAt.IsZero() && !t.ExpiresAt.After(now) {
 		return page.Status{Tone: page.Broken, Label: "Expired"}, true
 	}
-	return page.Status{Tone: page.Attention, Label: "Ends soon"}, t.EndsSoon(now)
+	return page.Status{Tone: page.Attention, Label: "Expires soon"}, t.EndsSoon(now)
 }
 
 func formatTokenEnd(at time.Time) string {
@@ -127,7 +127,7 @@ func (s *Site) CreateToken(w http.ResponseWriter, r *http.Request) (err error) {
 func (s *Site) RenewToken(w http.ResponseWriter, r *http.Request) error {
 	hours, err := strconv.ParseInt(r.PostFormValue("hours"), 10, 16)
 	if err != nil {
-		return s.RejectForm(w, r, s.LoadTokensPage, fleet.Errorf(fleet.Invalid, "choose when the present secret ends"))
+		return s.RejectForm(w, r, s.LoadTokensPage, fleet.Errorf(fleet.Invalid, "choose when the current secret expires"))
 	}
 	t, err := s.Access.RenewToken(r.Context(), r.PathValue("ref"), client.TokenRenewal{OverlapSeconds: int(hours) * 3600})
 	return s.showSecret(w, r, t, err)
@@ -156,7 +156,7 @@ func (s *Site) RevokeToken(w http.ResponseWriter, r *http.Request) error {
 	}
 	i := slices.IndexFunc(all, func(t client.Token) bool { return t.ID == r.PathValue("ref") })
 	if i < 0 {
-		return s.RejectForm(w, r, s.LoadTokensPage, fleet.Errorf(fleet.NotFound, "there is no such token: it was revoked already"))
+		return s.RejectForm(w, r, s.LoadTokensPage, fleet.Errorf(fleet.NotFound, "token not found: it was already revoked"))
 	}
 
 	t := all[i]
@@ -166,5 +166,5 @@ func (s *Site) RevokeToken(w http.ResponseWriter, r *http.Request) error {
 	if err := s.Access.RevokeToken(r.Context(), t.ID); err != nil {
 		return s.RejectForm(w, r, s.LoadTokensPage, err)
 	}
-	return s.RedirectDone(w, r, "/tokens", "Revoked "+t.Name+": it does not work any more")
+	return s.RedirectDone(w, r, "/tokens", "Revoked "+t.Name+": it no longer works")
 }

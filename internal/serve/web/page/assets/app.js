@@ -52,7 +52,7 @@
     const all = form.elements.all;
     const n = all?.checked ? Number(all.dataset.total) : rowCheckboxes(form).filter((box) => box.checked).length;
     const noun = form.dataset.bulk || "server";
-    form.querySelector("[data-count]").textContent = n === 0 ? `Choose ${noun}s to` : n === 1 ? `1 ${noun} chosen:` : `${n} ${noun}s chosen:`;
+    form.querySelector("[data-count]").textContent = n === 0 ? `Select ${noun}s to` : n === 1 ? `1 ${noun} selected:` : `${n} ${noun}s selected:`;
     for (const button of form.querySelectorAll(".chosen button")) {
       const { takes } = button.dataset; // the button applies only to checkboxes with this name
       const count = takes ? rowCheckboxes(form).filter((box) => box.checked && box.name === takes).length : n;
@@ -128,7 +128,7 @@
     try {
       await copy(button.dataset.copyText ?? document.querySelector(button.dataset.copy).textContent);
     } catch {
-      message = "Not copied";
+      message = "Copy failed";
     }
     const originalLabel = [...button.childNodes];
     button.replaceChildren(message);

@@ -8,11 +8,11 @@
 
   function label() {
     const all = form.elements.all;
-    if (all?.checked) return `Restart up to ${all.dataset.total} servers and read their disks`;
+    if (all?.checked) return `Restart up to ${all.dataset.total} servers and inspect their disks`;
     const n = form.querySelectorAll("[data-restarts]:checked:enabled").length;
-    if (n > 0) return n === 1 ? "Restart 1 server and read its disks" : `Restart ${n} servers and read their disks`;
+    if (n > 0) return n === 1 ? "Restart 1 server and inspect its disks" : `Restart ${n} servers and inspect their disks`;
     const noneTicked = !form.querySelector("[name=server]:checked");
-    return noneTicked && form.querySelector("[data-restarts]") ? "Restart the servers and read their disks" : "Go on to the disks";
+    return noneTicked && form.querySelector("[data-restarts]") ? "Restart and inspect disks" : "Continue to disks";
   }
 
   const update = () => (button.textContent = label());

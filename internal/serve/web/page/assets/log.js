@@ -65,7 +65,7 @@
   function updateFollowButton() {
     if (atEnd()) unread = 0;
     follow.hidden = atEnd();
-    follow.textContent = unread === 0 ? "To the end" : unread === 1 ? "1 new line" : `${unread} new lines`;
+    follow.textContent = unread === 0 ? "Jump to end" : unread === 1 ? "1 new line" : `${unread} new lines`;
   }
   log.addEventListener("scroll", updateFollowButton);
   follow.addEventListener("click", () => {

@@ -41,7 +41,7 @@
       location.assign("/login?next=" + encodeURIComponent(location.pathname + location.search));
       throw new DOMException("log in first", "AbortError");
     }
-    if (!response.ok) throw new Error(`the server answers ${response.status}`);
+    if (!response.ok) throw new Error(`HTTP ${response.status}`);
     return response.text();
   }
 
@@ -124,14 +124,14 @@
       list.innerHTML = html;
       addPanelHits(text);
       const n = options().length;
-      status = n ? `${n} found` : `Nothing is called “${text}”`;
+      status = n ? `${n} found` : `No results for “${text}”`;
       selectOption(options().find((option) => option.textContent === before) ?? (text ? options()[0] : null));
       list.scrollTop = 0;
     } catch (error) {
       if (error.name === "AbortError") return;
       lastQuery = null;
       list.replaceChildren();
-      status = `No answer: ${error.message}. Press Enter to try the page of the search.`;
+      status = `Request failed: ${error.message}. Press Enter to open the search page.`;
     }
     byId("palette-said").textContent = status;
   }
@@ -178,7 +178,7 @@
     } catch (error) {
       if (error.name === "AbortError") return;
       const message = document.createElement("p");
-      message.textContent = `No answer: ${error.message}.`;
+      message.textContent = `Request failed: ${error.message}.`;
       byId("drawer-list").replaceChildren(message);
       return;
     }
