@@ -45,13 +45,13 @@ var reservedArgs = []struct {
 
 // reservedArgHints maps "component argument" to the config setting to use instead.
 var reservedArgHints = map[string]fleet.Message{
-	"kubelet config":                            "settings of the kubelet go to machine.kubelet.extraConfig, since Talos 1.14 to config of KubeletConfig",
-	"kubelet container-runtime-endpoint":        "leave it out: it is the containerd of Talos",
-	"kube-scheduler config":                     "settings of the scheduler go to cluster.scheduler.config, since Talos 1.14 to config of KubeSchedulerConfig",
-	"kube-apiserver authorization-config":       "authorizers go to cluster.apiServer.authorizationConfig, since Talos 1.14 to KubeAuthorizerConfig",
-	"kube-apiserver encryption-provider-config": "leave it out: Talos encrypts secrets in etcd with the key of the cluster",
-	"etcd listen-client-urls":                   "the networks that etcd listens in go to cluster.etcd.listenSubnets",
-	"etcd listen-peer-urls":                     "the networks that etcd listens in go to cluster.etcd.listenSubnets",
+	"kubelet config":                            "set kubelet options in machine.kubelet.extraConfig, or in config of KubeletConfig since Talos 1.14",
+	"kubelet container-runtime-endpoint":        "remove it: Talos uses its own containerd",
+	"kube-scheduler config":                     "set scheduler options in cluster.scheduler.config, or in config of KubeSchedulerConfig since Talos 1.14",
+	"kube-apiserver authorization-config":       "set authorizers in cluster.apiServer.authorizationConfig, or in KubeAuthorizerConfig since Talos 1.14",
+	"kube-apiserver encryption-provider-config": "remove it: Talos encrypts secrets in etcd with the cluster's key",
+	"etcd listen-client-urls":                   "set etcd's listen subnets in cluster.etcd.listenSubnets",
+	"etcd listen-peer-urls":                     "set etcd's listen subnets in cluster.etcd.listenSubnets",
 }
 
 // argumentProblems reports the arguments that prevent etcd or a Kubernetes component from starting.
@@ -66,9 +66,9 @@ func argumentProblems(c config.Provider, version string) (out []problem) {
 				if r.of != a.component || contract.Minor < r.since || !slices.Contains(r.names, name) {
 					continue
 				}
-				hint := cmp.Or(reservedArgHints[a.component+" "+name], "leave it out")
+				hint := cmp.Or(reservedArgHints[a.component+" "+name], "remove it")
 				out = append(out, problem{
-					fleet.Messagef("argument %s of %s: Talos sets it itself: with another value %s would never start", name, a.component, a.component), hint,
+					fleet.Messagef("argument %s of %s: managed by Talos: with another value %s would fail to start", name, a.component, a.component), hint,
 				})
 			}
 		}
@@ -156,8 +156,8 @@ func nodeLabelArgProblems(values []string) (out []problem) {
 			key, _, _ := strings.Cut(strings.TrimSpace(label), "=")
 			if !kubeletCanSetLabel(key) {
 				out = append(out, problem{
-					fleet.Messagef("argument node-labels of kubelet: it may not give itself the label %s: with it kubelet would never start", key),
-					fleet.Messagef("leave the label out, and have a rule set it: %s", labelRuleCommand(key)),
+					fleet.Messagef("argument node-labels of kubelet: it cannot self-assign the label %s: kubelet would fail to start", key),
+					fleet.Messagef("remove the label and set it with a rule: %s", labelRuleCommand(key)),
 				})
 			}
 		}
@@ -198,8 +198,8 @@ func admissionProblems(c config.Provider) []problem {
 			continue
 		}
 		return []problem{{
-			"settings of the admission plugin PodSecurity without apiVersion and kind: with them kube-apiserver would never start",
-			"write a strategic merge patch, which keeps what Talos has there: cluster: {apiServer: {admissionControl: [{name: PodSecurity, configuration: {exemptions: {namespaces: [NAMESPACE]}}}]}}",
+			"settings of the admission plugin PodSecurity lack apiVersion and kind: kube-apiserver would fail to start",
+			"use a strategic merge patch, which keeps the Talos defaults: cluster: {apiServer: {admissionControl: [{name: PodSecurity, configuration: {exemptions: {namespaces: [NAMESPACE]}}}]}}",
 		}}
 	}
 	return nil

@@ -18,13 +18,13 @@ import (
 // then the smallest part whose removal solves it.
 
 // ErrNotDiagnosed means that a config is rejected and the caller cannot wait for the search for the cause.
-var ErrNotDiagnosed = errors.New("the config is refused, and the reason is not known yet")
+var ErrNotDiagnosed = errors.New("the config is invalid, and the cause is not known yet")
 
 // maxSearchBytes limits how much patch text a search may parse, about ten seconds of CPU time. Every attempt parses the whole
 // patch. At the limit, the search reports the smallest part found so far.
 const maxSearchBytes = 16 << 20
 
-const genericHint = "compare the patch with the reference of this Talos version"
+const genericHint = "check the patch against the reference for this Talos version"
 
 // diagnoseStepError returns an error that explains why step i could not be applied.
 func (r *rendering) diagnoseStepError(ctx context.Context, quick bool, i int, cause error) error {
@@ -99,7 +99,7 @@ func (r *rendering) withSearchLimitNote(hint fleet.Message) fleet.Message {
 	if r.searchedBytes <= r.searchLimit {
 		return hint
 	}
-	return hint + "; the patch is so long that the search for the line was given up: save it in parts to find it"
+	return hint + "; the patch is too long to locate the line: save it in parts to find it"
 }
 
 // blameProblem returns an error with the patch, line and field that cause a problem, and a hint on how to fix it. The Patch is

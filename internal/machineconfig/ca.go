@@ -36,11 +36,11 @@ func ListCAs(cluster *fleet.Cluster) (all []CA, err error) {
 	}{{"Talos", bundle.Certs.OS.Crt}, {"Kubernetes", bundle.Certs.K8s.Crt}, {"Kubernetes' aggregation layer", bundle.Certs.K8sAggregator.Crt}, {"etcd", bundle.Certs.Etcd.Crt}} {
 		block, _ := pem.Decode(a.pem)
 		if block == nil {
-			return nil, fmt.Errorf("the certificate authority of %s of cluster %s is not PEM", a.of, cluster.Name)
+			return nil, fmt.Errorf("the CA for %s in cluster %s is not PEM", a.of, cluster.Name)
 		}
 		crt, err := x509.ParseCertificate(block.Bytes)
 		if err != nil {
-			return nil, fmt.Errorf("the certificate authority of %s of cluster %s: %w", a.of, cluster.Name, err)
+			return nil, fmt.Errorf("the CA for %s in cluster %s: %w", a.of, cluster.Name, err)
 		}
 		all = append(all, CA{Component: a.of, NotAfter: crt.NotAfter})
 	}

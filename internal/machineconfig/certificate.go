@@ -39,7 +39,7 @@ func SignClientKey(cluster *fleet.Cluster, target fleet.API, publicKey []byte, i
 	}
 	ca, err := x509.NewCertificateAuthorityFromCertificateAndKey(issuer)
 	if err != nil {
-		return nil, fmt.Errorf("cluster %s: authority of %s: %w", cluster.Name, target, err)
+		return nil, fmt.Errorf("cluster %s: %s CA: %w", cluster.Name, target, err)
 	}
 
 	der, err := stdx509.CreateCertificate(rand.Reader, &stdx509.Certificate{
@@ -73,7 +73,7 @@ func parsePublicKey(text []byte) (any, error) {
 		usable = key.N.BitLen() >= 2048
 	}
 	if !usable {
-		return nil, fleet.Errorf(fleet.Invalid, "the public key is too short, or not for signatures").WithHint(hint + "; RSA needs 2048 bits")
+		return nil, fleet.Errorf(fleet.Invalid, "the public key is too short, or not a signing key").WithHint(hint + "; RSA needs 2048 bits")
 	}
 	return key, nil
 }
@@ -102,7 +102,7 @@ func OldestTrustedCAs(cluster *fleet.Cluster) (all []TrustedCA, err error) {
 		}
 		oldest := parseCertificate(issuer.Crt)
 		if oldest == nil {
-			return nil, fmt.Errorf("cluster %s: the certificate authority of %s cannot be read", cluster.Name, target.Title())
+			return nil, fmt.Errorf("cluster %s: cannot read the %s CA", cluster.Name, target.Title())
 		}
 		if other := parseCertificate(extra); other != nil && other.NotBefore.Before(oldest.NotBefore) {
 			oldest = other
@@ -142,7 +142,7 @@ func (k LoginKubeconfig) Bytes() ([]byte, error) {
 		APIVersion: "client.authentication.k8s.io/v1", Command: k.Program, Args: args,
 		InteractiveMode:    api.NeverExecInteractiveMode,
 		ProvideClusterInfo: true, // so that the command notices a kubeconfig from before a CA rotation
-		InstallHint:        "This kubeconfig needs the program talos-manager, logged in to " + k.ManagerURL + ".",
+		InstallHint:        "This kubeconfig requires the talos-manager CLI, logged in to " + k.ManagerURL + ".",
 	}}
 	c.Contexts[name] = &api.Context{Cluster: k.Cluster, AuthInfo: name, Namespace: "default"}
 	c.CurrentContext = name

@@ -34,7 +34,7 @@ func TalosRoles() []string {
 func TalosconfigWithRoles(cluster *fleet.Cluster, roles []string, ttl time.Duration, endpoints, nodes []string) ([]byte, error) {
 	for _, r := range roles {
 		if !slices.Contains(TalosRoles(), r) {
-			return nil, fleet.Errorf(fleet.Invalid, "Talos has no role %q for people", r).WithHint("choose from %s", strings.Join(TalosRoles(), ", "))
+			return nil, fleet.Errorf(fleet.Invalid, "Talos has no user role %q", r).WithHint("choose from %s", strings.Join(TalosRoles(), ", "))
 		}
 	}
 	bundle, err := loadBundle(cluster.Secrets)
@@ -59,8 +59,8 @@ func TalosconfigWithRoles(cluster *fleet.Cluster, roles []string, ttl time.Durat
 func UserKubeconfig(cluster *fleet.Cluster, user string, groups []string, ttl time.Duration) ([]byte, error) {
 	for _, name := range append([]string{user}, groups...) {
 		if strings.TrimSpace(name) == "" || strings.HasPrefix(name, "system:") {
-			return nil, fleet.Errorf(fleet.Invalid, "%q is no name for a person or a group: Kubernetes itself uses names with system:", name).
-				WithHint("for all rights, leave out the name: that gives the kubeconfig of an administrator")
+			return nil, fleet.Errorf(fleet.Invalid, "%q is not a valid user or group name: Kubernetes reserves the system: prefix", name).
+				WithHint("for full permissions, omit the name to get an admin kubeconfig")
 		}
 	}
 	return issueKubeconfig(cluster, user, groups, ttl)
@@ -78,7 +78,7 @@ func issueKubeconfig(cluster *fleet.Cluster, user string, groups []string, ttl t
 	}
 	ca, err := x509.NewCertificateAuthorityFromCertificateAndKey(bundle.Certs.K8s)
 	if err != nil {
-		return nil, fmt.Errorf("cluster %s: authority of Kubernetes: %w", cluster.Name, err)
+		return nil, fmt.Errorf("cluster %s: Kubernetes CA: %w", cluster.Name, err)
 	}
 	now := bundle.Clock.Now()
 	options := []x509.Option{
@@ -154,7 +154,7 @@ func ParseIdentities(text []byte) (all []ContextIdentity, err error) {
 		if err := incoming.CheckSyntax(text); err != nil {
 			return nil, err
 		}
-		return nil, fleet.Errorf(fleet.Invalid, "it is neither a talosconfig nor a kubeconfig").WithHint("name the file that talosctl or kubectl uses")
+		return nil, fleet.Errorf(fleet.Invalid, "not a talosconfig or kubeconfig").WithHint("specify the file that talosctl or kubectl uses")
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.Contexts)) {
 		entry := c.Contexts[name]
@@ -166,7 +166,7 @@ func ParseIdentities(text []byte) (all []ContextIdentity, err error) {
 		case user == nil:
 			identity.UnknownReason = "it has no user"
 		case user.Exec != nil && len(user.ClientCertificateData) == 0:
-			identity.UnknownReason = "a command logs it in"
+			identity.UnknownReason = "it authenticates with an exec plugin"
 		default:
 			identity.setFromCertificate(user.ClientCertificateData)
 		}
@@ -178,7 +178,7 @@ func ParseIdentities(text []byte) (all []ContextIdentity, err error) {
 func (i *ContextIdentity) setFromCertificate(cert []byte) {
 	block, _ := pem.Decode(cert)
 	if block == nil {
-		i.UnknownReason = "it logs in without a client certificate"
+		i.UnknownReason = "it has no client certificate"
 		return
 	}
 	crt, err := stdx509.ParseCertificate(block.Bytes)

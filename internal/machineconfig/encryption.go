@@ -88,7 +88,7 @@ func copyEncryptionKeys(c config.Config, b *secrets.Bundle) error {
 
 	var parsed encryptionConfig
 	if err := yamlnode.Unmarshal(text, &parsed, yamlnode.Stored); err != nil {
-		return unsupportedEncryptionError("its form is another than Talos makes")
+		return unsupportedEncryptionError("its format differs from what Talos generates")
 	}
 	b.Secrets.AESCBCEncryptionSecret, b.Secrets.SecretboxEncryptionSecret = "", ""
 
@@ -119,19 +119,19 @@ func copyProviderKeys(s *secrets.Secrets, kind string, provider encryptionProvid
 		case "aescbc " + aescbcKeyName:
 			s.AESCBCEncryptionSecret = key.Secret
 		case "secretbox " + aescbcKeyName:
-			return fleet.Errorf(fleet.Invalid, "its KubeEtcdEncryptionConfig has the AES-CBC key of an old cluster as a secretbox key: talosctl 1.14 writes it so").
-				WithHint("give the secrets bundle that it was made with, or a config of Talos 1.13 or older: with this one, Kubernetes cannot read its Secrets")
+			return fleet.Errorf(fleet.Invalid, "its KubeEtcdEncryptionConfig has an older cluster's AES-CBC key as a secretbox key, as talosctl 1.14 generates it").
+				WithHint("pass the original secrets bundle, or a config from Talos 1.13 or older: with this one, Kubernetes cannot read its Secrets")
 		default:
-			return unsupportedEncryptionError("it has a " + kind + " key with a name of its own")
+			return unsupportedEncryptionError("it has a " + kind + " key with a custom name")
 		}
 	}
 	if len(provider.Keys) == 0 {
-		return unsupportedEncryptionError("it encrypts by " + kind)
+		return unsupportedEncryptionError("it encrypts with " + kind)
 	}
 	return nil
 }
 
 func unsupportedEncryptionError(reason string) error {
 	return fleet.Errorf(fleet.Invalid, "a secrets bundle cannot hold its KubeEtcdEncryptionConfig: %s", reason).
-		WithHint("give Kubernetes one secretbox key named key2, for secrets only, and rewrite them: kubectl get secrets -A -o json | kubectl replace -f -")
+		WithHint("configure one secretbox key named key2, for secrets only, and rewrite them: kubectl get secrets -A -o json | kubectl replace -f -")
 }

@@ -25,7 +25,7 @@ func WithEndpoint(text []byte, endpoint string) (out []byte, unchanged bool, err
 
 	cluster := c.K8sClusterConfig()
 	if cluster == nil || cluster.ClusterEndpoint() == nil {
-		return nil, false, fleet.Errorf(fleet.Invalid, "the node's machine config names no endpoint of its cluster")
+		return nil, false, fleet.Errorf(fleet.Invalid, "the node's machine config has no cluster endpoint")
 	}
 	if strings.TrimSuffix(cluster.ClusterEndpoint().String(), "/") == endpoint {
 		return text, true, nil
@@ -42,7 +42,7 @@ func WithEndpoint(text []byte, endpoint string) (out []byte, unchanged bool, err
 
 	changed, err := ApplySafely(configpatcher.WithConfig(c), []configpatcher.Patch{change})
 	if err != nil {
-		return nil, false, fmt.Errorf("put endpoint %s into the node's machine config: %w", endpoint, err)
+		return nil, false, fmt.Errorf("set endpoint %s in the node's machine config: %w", endpoint, err)
 	}
 	out, err = changed.Bytes()
 	return out, false, err

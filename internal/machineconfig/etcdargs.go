@@ -36,7 +36,7 @@ func etcdArgumentProblems(c config.Provider, talos string) (out []problem) {
 				reason, hint = flags.explainMissing(name, etcdV3, minor)
 			}
 			if reason != "" {
-				out = append(out, problem{fleet.Messagef("argument %s of etcd: %s: with it etcd would never start", name, reason), hint})
+				out = append(out, problem{fleet.Messagef("argument %s of etcd: %s: etcd would fail to start", name, reason), hint})
 			}
 		}
 	}

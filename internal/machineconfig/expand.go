@@ -19,15 +19,15 @@ func encodeNodes(nodes []*yaml.Node) (string, error) {
 
 // missingVariableHint returns the hint for an unknown or empty variable. It suggests similar names, or else lists all variables.
 func (v Variables) missingVariableHint(name string) string {
-	const escape = "write $${ for a plain ${, as in scripts (or --no-variables, which takes all of them as they are)"
+	const escape = "use $${ for a literal ${, as in scripts (or --no-variables to disable substitution)"
 	if value, known := v[name]; known && value == "" {
 		return emptyVariableHint(name) + "; or limit the patch to servers that have it, or " + escape
 	}
 	if isBuiltInVariable(name) { // a manager always defines these
-		return "give it a value: --variable " + name + "=VALUE; or " + escape
+		return "set a value: --variable " + name + "=VALUE; or " + escape
 	}
 	if strings.Contains(name, "(") {
-		return "it is an expression of Terraform: save what Terraform makes of the template (templatefile), not the template; or " + escape
+		return "this is a Terraform expression: save the rendered output (templatefile), not the template; or " + escape
 	}
 	names := slices.Sorted(maps.Keys(v))
 	if near := fleet.SimilarWords(name, names); len(near) > 0 {
@@ -40,17 +40,17 @@ func (v Variables) missingVariableHint(name string) string {
 func emptyVariableHint(name string) string {
 	switch name {
 	case "private_ip":
-		return "give the server a private address"
+		return "assign the server a private address"
 	case "bootstrap_disk_wwid":
-		return "name the server's install disk by its WWID"
+		return "set the server's install disk by WWID"
 	case "vlan":
-		return "put the cluster into a vSwitch; Cloud servers have none"
+		return "add the cluster to a vSwitch; Cloud servers have none"
 	case "private_prefix", "private_mtu":
-		return "write the private network into the cluster's record"
+		return "set the cluster's private network"
 	case "gateway", "mac", "uuid":
-		return "boot the server into the rescue system once, where it is read"
+		return "boot the server into the rescue system once to detect it"
 	}
-	return "give the server what it stands for"
+	return "set this value for the server"
 }
 
 // errorAtOffset returns an error with the line and column of a byte offset in text.

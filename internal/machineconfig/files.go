@@ -99,7 +99,7 @@ func (o *GenerateOptions) generateUnpatched(version string, contract *config.Ver
 	for _, m := range o.RegistryMirrors {
 		host, url, ok := strings.Cut(m, "=")
 		if !ok {
-			return nil, fleet.Errorf(fleet.Invalid, "registry mirror %q has no URL", m).WithHint("write docker.io=https://mirror.example.com")
+			return nil, fleet.Errorf(fleet.Invalid, "registry mirror %q has no URL", m).WithHint("use docker.io=https://mirror.example.com")
 		}
 		opts = append(opts, generate.WithRegistryMirror(host, url))
 	}
@@ -253,15 +253,15 @@ func SecretsFromConfig(text []byte, now time.Time) ([]byte, error) {
 		return nil, diagnoseRejectedText(err, string(text))
 	}
 	if c.Machine() == nil || c.Cluster() == nil || c.Machine().Type() != machine.TypeControlPlane && c.Machine().Type() != machine.TypeInit {
-		return nil, fleet.Errorf(fleet.Invalid, "it is not the config of a control plane").WithHint("a worker's config lacks most of the secrets")
+		return nil, fleet.Errorf(fleet.Invalid, "not a control plane config").WithHint("a worker's config lacks most of the secrets")
 	}
 	b, err := secrets.NewBundleFromConfig(secrets.NewFixedClock(now), c)
 	if err != nil {
-		return nil, fleet.Errorf(fleet.Invalid, "secrets of the config: %w", err)
+		return nil, fleet.Errorf(fleet.Invalid, "config secrets: %w", err)
 	}
 	if b.Certs.OS == nil || len(b.Certs.OS.Key) == 0 || b.Certs.K8s == nil || len(b.Certs.K8s.Key) == 0 {
-		return nil, fleet.Errorf(fleet.Invalid, "it is the config of a control plane without its secrets").
-			WithHint("name the secrets bundle (secrets.yaml) of the tool that wrote it, or what a control plane runs: talosctl --nodes NODE get machineconfig v1alpha1 -o yaml")
+		return nil, fleet.Errorf(fleet.Invalid, "this control plane config has no secrets").
+			WithHint("specify the secrets bundle (secrets.yaml) from the tool that generated it, or a control plane's running config: talosctl --nodes NODE get machineconfig v1alpha1 -o yaml")
 	}
 	if err := copyEncryptionKeys(c, b); err != nil {
 		return nil, err

@@ -35,7 +35,7 @@ func (n *Node) checkFirewall(c config.Provider) (outcome checkOutcome) {
 	hasKubeSpan := c.NetworkKubeSpanConfig() != nil && c.NetworkKubeSpanConfig().Enabled() // KubeSpan peers bypass all rules
 
 	sources := sampleAllowedSources(rules, constants.ApidPort)
-	switch p, closed := n.checkManagerAccess(sources, constants.ApidPort, "Talos' API"); {
+	switch p, closed := n.checkManagerAccess(sources, constants.ApidPort, "the Talos API"); {
 	case len(sources) == 0 && !hasKubeSpan:
 		outcome.refusals = append(outcome.refusals, p)
 	case closed:
@@ -52,10 +52,10 @@ func (n *Node) checkFirewall(c config.Provider) (outcome checkOutcome) {
 	if p, closed := n.checkManagerAccess(sampleAllowedSources(rules, apiPort), apiPort, "the Kubernetes API"); closed {
 		outcome.warnings = append(outcome.warnings, p)
 	}
-	outcome.warnings = append(outcome.warnings, n.checkPeerAccess(c, constants.TrustdPort, "trustd", "workers would get no certificate for Talos' API")...)
+	outcome.warnings = append(outcome.warnings, n.checkPeerAccess(c, constants.TrustdPort, "trustd", "workers would get no Talos API certificate")...)
 	if !hasKubeSpan { // trustd is needed before the tunnel is up
-		outcome.warnings = append(outcome.warnings, n.checkPeerAccess(c, constants.EtcdClientPort, "etcd's clients", "no other control plane could join")...)
-		outcome.warnings = append(outcome.warnings, n.checkPeerAccess(c, constants.EtcdPeerPort, "etcd's peers", "etcd would lose this member after a reboot")...)
+		outcome.warnings = append(outcome.warnings, n.checkPeerAccess(c, constants.EtcdClientPort, "etcd clients", "no other control plane could join")...)
+		outcome.warnings = append(outcome.warnings, n.checkPeerAccess(c, constants.EtcdPeerPort, "etcd peers", "etcd would lose this member after a reboot")...)
 	}
 	return outcome
 }
@@ -65,7 +65,7 @@ func (n *Node) checkManagerAccess(sources []netip.Addr, port uint16, service str
 	p.hint = fleet.Messagef("add the manager's address to ingress of the NetworkRuleConfig for tcp port %d, as {subnet: 203.0.113.9/32}", port)
 	prefix := fleet.Messagef("the ingress rules close port %d (%s) to ", port, service)
 	if len(sources) == 0 {
-		p.text = prefix + "everybody, the manager included"
+		p.text = prefix + "all sources, including the manager"
 		return p, true
 	}
 
@@ -75,7 +75,7 @@ func (n *Node) checkManagerAccess(sources []netip.Addr, port uint16, service str
 	}
 	switch {
 	case len(sources) == 0:
-		p.text = prefix + "the address family in which the manager reaches the node"
+		p.text = prefix + "the address family that the manager uses to reach the node"
 	case n.isReachedPrivately() || slices.ContainsFunc(sources, isPublic):
 		return p, false
 	default:

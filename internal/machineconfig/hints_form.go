@@ -10,7 +10,7 @@ import (
 // hintForLine is like hintForError for one line of a patch. If the document at that line is newer than the config's form, the
 // hint names the older fields.
 func (r *rendering) hintForLine(problem, patch string, line int) fleet.Message {
-	const sections = "this belongs into machine: or cluster:"
+	const sections = "this belongs under machine: or cluster:"
 	hint, older := hintForError(problem, r.contract), ""
 	if !strings.Contains(hint.String(), sections) {
 		return hint
@@ -20,7 +20,7 @@ func (r *rendering) hintForLine(problem, patch string, line int) fleet.Message {
 			older = f.Hint
 		}
 	}
-	if !strings.HasPrefix(older, "write ") {
+	if !strings.HasPrefix(older, "use ") {
 		return hint
 	}
 	return fleet.Verbatim(strings.Replace(hint.String(), sections, sections+" ("+older+")", 1))

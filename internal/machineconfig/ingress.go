@@ -49,7 +49,7 @@ func IngressMisfit(ingress fleet.Ingress, node fleet.NodeNetwork, talosVersion s
 	if limit -= (addresses + addressesPerDocument*4/5) / addressesPerDocument; len(ingress.Rules)+node.OtherRules <= limit {
 		return ""
 	}
-	return fmt.Sprintf("Talos %s would hang in its boot with more than %d rule documents; the firewall needs %d, and patches have %d. Talos %s has no such limit",
+	return fmt.Sprintf("Talos %s would hang at boot with more than %d rule documents; the firewall needs %d, and patches have %d. Talos %s has no such limit",
 		talosVersion, max(limit, 0), len(ingress.Rules), node.OtherRules, ingressLimitFixedIn)
 }
 

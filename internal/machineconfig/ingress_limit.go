@@ -28,22 +28,22 @@ func ruleLimitReason(c config.Provider, talosVersion string) string {
 	if others <= maxRuleDocuments || !fleet.IsOlder(talosVersion, ingressLimitFixedIn) {
 		return ""
 	}
-	return fmt.Sprintf("Talos %s can hang in its boot with more than %d rule documents, and patches have more", talosVersion, maxRuleDocuments)
+	return fmt.Sprintf("Talos %s can hang at boot with more than %d rule documents, and patches have more", talosVersion, maxRuleDocuments)
 }
 
 // ruleDocumentWarnings reports patches that leave no room for the firewall's rules, hold a copy of them, or have too many rules.
 func ruleDocumentWarnings(c config.Provider, in *Input) (all []problem) {
-	const hint = "join rules that have the same protocol and sources, or upgrade Talos to " + ingressLimitFixedIn + " first"
+	const hint = "merge rules that have the same protocol and sources, or upgrade Talos to " + ingressLimitFixedIn + " first"
 	switch has, _ := readIngress(c); {
 	case has.Hash == in.Ingress.Hash:
 	case has.Hash != "":
 		all = append(all, problem{
-			"the documents named " + ingressPrefix + "… are a copy of a firewall's rules: they let in no new node, and no new address of the manager",
-			"turn the cluster's firewall on or off: from then on, these documents are ignored",
+			"the documents named " + ingressPrefix + "… are a static copy of firewall rules: they do not allow new nodes or new manager addresses",
+			"enable or disable the cluster's firewall; these documents are then ignored",
 		})
 	case IngressMisfit(in.Ingress, fleet.NodeNetwork{}, in.TalosVersion) == "":
 		all = append(all, problem{
-			fleet.Messagef("the node gets no rules from the cluster's firewall: Talos %s has no room for them beside KubeSpan or other rule documents",
+			fleet.Messagef("the node gets no rules from the cluster's firewall: Talos %s cannot fit them alongside KubeSpan or other rule documents",
 				in.TalosVersion), hint,
 		})
 	}

@@ -42,18 +42,18 @@ func parseJSONPatch(list *yaml.Node) ([]jsonPatchOp, error) {
 func parseJSONPatchOp(n *yaml.Node) (jsonPatchOp, error) {
 	o := jsonPatchOp{node: n, op: yamlnode.Text(n, "op"), path: yamlnode.Text(n, "path"), from: yamlnode.Text(n, "from")}
 	if n.Kind != yaml.MappingNode {
-		return o, errorAtNode(n, "", "an operation of a JSON patch is a map").WithHint("write {op: add, path: /machine/…, value: …}")
+		return o, errorAtNode(n, "", "a JSON patch operation must be a map").WithHint("use {op: add, path: /machine/…, value: …}")
 	}
 	if err := o.validate(); err != nil {
 		return o, err
 	}
 	var fields map[string]any
 	if err := n.Decode(&fields); err != nil {
-		return o, errorAtNode(n, o.path, "a JSON patch holds what JSON can: no key twice, no keys but text")
+		return o, errorAtNode(n, o.path, "a JSON patch must be valid JSON: keys must be unique strings")
 	}
 	text, err := json.Marshal([]any{fields})
 	if err != nil {
-		return o, errorAtNode(n, o.path, "a JSON patch holds what JSON can: %v", err)
+		return o, errorAtNode(n, o.path, "a JSON patch must be valid JSON: %v", err)
 	}
 	o.patch, err = jsonpatch.DecodePatch(text)
 	if err != nil {
@@ -67,16 +67,16 @@ func (o *jsonPatchOp) validate() error {
 	hasValue := yamlnode.Get(o.node, "value") != nil
 	switch {
 	case !slices.Contains([]string{"add", "remove", "replace", "move", "copy", "test"}, o.op):
-		return errorAtNode(o.node, "", "a JSON patch has no operation %q", o.op).WithHint("op is add, replace, remove, move, copy or test")
+		return errorAtNode(o.node, "", "unknown JSON patch operation %q", o.op).WithHint("op is add, replace, remove, move, copy or test")
 	case yamlnode.Get(o.node, "path") == nil:
-		return errorAtNode(o.node, "", "operation %s without a path", o.op).WithHint("write path: /machine/…")
+		return errorAtNode(o.node, "", "operation %s has no path", o.op).WithHint("set path: /machine/…")
 	case !hasValue && slices.Contains([]string{"add", "replace", "test"}, o.op):
-		return errorAtNode(o.node, o.path, "operation %s without a value", o.op).WithHint("write value: beside it, or op: remove")
+		return errorAtNode(o.node, o.path, "operation %s has no value", o.op).WithHint("add value:, or use op: remove")
 	}
 	for _, p := range o.paths() {
 		if root, _, _ := strings.Cut(strings.TrimPrefix(p, "/"), "/"); !strings.HasPrefix(p, "/") || !slices.Contains(v1alpha1Keys(), root) {
-			return errorAtNode(o.node, p, "a JSON patch reaches only /%s", strings.Join(v1alpha1Keys(), ", /")).
-				WithHint("for other documents, such as HostnameConfig, write a strategic merge patch: a map with apiVersion, kind and what is to change")
+			return errorAtNode(o.node, p, "a JSON patch can change only /%s", strings.Join(v1alpha1Keys(), ", /")).
+				WithHint("for other documents, such as HostnameConfig, use a strategic merge patch: a map with apiVersion, kind and the fields to change")
 		}
 	}
 	return nil
@@ -120,7 +120,7 @@ func (d *documents) applyJSONPatch(ops []jsonPatchOp) error {
 		d.list[i] = document{Document: c}
 		return nil
 	}
-	return fleet.Errorf(fleet.Invalid, "the JSON patch leaves nothing of machine: and cluster:")
+	return fleet.Errorf(fleet.Invalid, "the JSON patch removes all of machine: and cluster:")
 }
 
 // diagnose returns an error that explains why the operation failed on a config.
@@ -137,7 +137,7 @@ func (o *jsonPatchOp) diagnose(before configpatcher.Input, cause error) error {
 		return err
 	}
 	if o.op == "test" {
-		return errorAtNode(o.node, o.path, "the config does not have the value this operation tests for").WithHint("test what the config has, or leave the operation out")
+		return errorAtNode(o.node, o.path, "the config does not have the value this operation tests for").WithHint("test for the actual value, or remove the operation")
 	}
 
 	for _, p := range o.paths()[:] {
@@ -150,22 +150,22 @@ func (o *jsonPatchOp) diagnose(before configpatcher.Input, cause error) error {
 			continue
 		}
 		missing := needed[:len(existing)+1+strings.IndexByte(needed[len(existing)+1:]+"/", '/')]
-		e := errorAtNode(o.node, p, "%s does not exist in this config, which operation %s needs", missing, o.op)
+		e := errorAtNode(o.node, p, "%s does not exist in this config, but operation %s requires it", missing, o.op)
 		if o.op == "add" && hasListIndex(p) { // the missing parent would contain lists too
-			return e.WithHint("write a strategic merge patch instead, which makes what is missing: %s", FormatAsMergePatch(p, yamlnode.Get(o.node, "value")))
+			return e.WithHint("use a strategic merge patch instead, which creates missing fields: %s", FormatAsMergePatch(p, yamlnode.Get(o.node, "value")))
 		}
 		merge := FormatAsMergePatch(p, yamlnode.Get(o.node, "value"))
 		if o.op == "add" {
-			return e.WithHint("add it first, {op: add, path: %s, value: {}}, or write a strategic merge patch, which makes what is missing: %s", missing, merge)
+			return e.WithHint("add it first, {op: add, path: %s, value: {}}, or use a strategic merge patch, which creates missing fields: %s", missing, merge)
 		}
 		return e.WithHint("%s", map[string]string{
 			"replace": "use op: add, or a strategic merge patch: " + merge,
-			"remove":  "leave the operation out: there is nothing to remove",
+			"remove":  "omit the operation: there is nothing to remove",
 		}[o.op])
 	}
 
-	return errorAtNode(o.node, o.path, "operation %s cannot be done here", o.op).
-		WithHint("a list takes an index that it has, or /- for its end; only maps have names")
+	return errorAtNode(o.node, o.path, "operation %s cannot be applied here", o.op).
+		WithHint("use an existing list index, or /- to append; only maps have keys")
 }
 
 // longestExistingPrefix returns the longest prefix of a JSON pointer that exists in config.
@@ -249,7 +249,7 @@ func diagnoseUnloadableResult(ops []jsonPatchOp, cause error) error {
 		}
 	}
 	if len(ops) == 1 || len(unknown) == 0 {
-		return errorAtNode(ops[len(ops)-1].node, ops[len(ops)-1].path, "the result is no machine config: %s", stripYAMLValues(cause.Error()))
+		return errorAtNode(ops[len(ops)-1].node, ops[len(ops)-1].path, "the result is not a valid machine config: %s", stripYAMLValues(cause.Error()))
 	}
 	return errorAtNode(ops[0].node, unknown[0], "no such field")
 }

@@ -144,7 +144,7 @@ func (c *kubeComponent) problems(talos string) (out []problem) {
 }
 
 func (c *kubeComponent) newProblem(subject, reason, hint fleet.Message) problem {
-	return problem{fleet.Messagef("%s of %s: %s: with it %s would never start", subject, c.name, reason, c.name), hint}
+	return problem{fleet.Messagef("%s of %s: %s: %s would fail to start", subject, c.name, reason, c.name), hint}
 }
 
 func (c *kubeComponent) hasFlag(name string) bool { return kubeNames()[c.name].has(name, c.minor) }
@@ -157,7 +157,7 @@ func (c *kubeComponent) explainUnknownFlag(name string) (reason, hint fleet.Mess
 	}
 	for _, other := range fleet.KubernetesComponents() {
 		if kubeNames()[other].has(name, c.minor) {
-			return "it belongs to another program", fleet.Messagef("%s, or move it to the extraArgs of %s", hint, other)
+			return "it belongs to another component", fleet.Messagef("%s, or move it to the extraArgs of %s", hint, other)
 		}
 	}
 	return reason, hint
@@ -166,8 +166,8 @@ func (c *kubeComponent) explainUnknownFlag(name string) (reason, hint fleet.Mess
 // pluginProblems checks the admission plugin flags like AdmissionOptions.Validate in kube-apiserver.
 func (c *kubeComponent) pluginProblems(flags map[string][]string) (out []problem) {
 	if flags["admission-control"] != nil {
-		out = append(out, c.newProblem("argument admission-control", "it excludes enable-admission-plugins, which Talos sets",
-			"write enable-admission-plugins and disable-admission-plugins instead"))
+		out = append(out, c.newProblem("argument admission-control", "it conflicts with enable-admission-plugins, which Talos sets",
+			"use enable-admission-plugins and disable-admission-plugins instead"))
 	}
 
 	// Talos trims the enabled plugins and merges them with its own. It passes the disabled plugins on unchanged.
@@ -182,12 +182,12 @@ func (c *kubeComponent) pluginProblems(flags map[string][]string) (out []problem
 	for _, name := range slices.Concat(enabled, disabled) {
 		switch subject := fleet.Messagef("admission plugin %s", name); {
 		case name == "" || name != strings.TrimSpace(name):
-			out = append(out, c.newProblem("argument disable-admission-plugins", "its list has a space or an empty item", "write the names with only a comma between them"))
+			out = append(out, c.newProblem("argument disable-admission-plugins", "its list has a space or an empty item", "separate the names with commas only"))
 		case !plugins.has(name, c.minor):
 			reason, hint := plugins.explainMissing(name, kubernetesV1, c.minor)
 			out = append(out, c.newProblem(subject, reason, hint))
 		case slices.Contains(enabled, name) && slices.Contains(disabled, name):
-			out = append(out, c.newProblem(subject, "it is both enabled and disabled", "take it out of one list; Talos itself always enables NodeRestriction"))
+			out = append(out, c.newProblem(subject, "it is both enabled and disabled", "remove it from one list; Talos always enables NodeRestriction"))
 		}
 	}
 	return out
@@ -207,7 +207,7 @@ func splitListFlag(values []string) (items []string) {
 func kubeArgumentWarnings(c config.Provider, talos string) []problem {
 	out := unusedPluginSettings(c, talos)
 	if p := c.K8sProxyConfig(); p != nil && p.Enabled() && p.UseConfigFile() && len(p.ExtraArgs()["feature-gates"]) > 0 {
-		out = append(out, problem{"argument feature-gates of kube-proxy: it is ignored beside the config file", "write the gates below config.featureGates, as NAME: true"})
+		out = append(out, problem{"argument feature-gates of kube-proxy: ignored when a config file is used", "set the gates under config.featureGates, as NAME: true"})
 	}
 	return out
 }

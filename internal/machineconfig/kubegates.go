@@ -60,10 +60,10 @@ func (c *kubeComponent) parseGates(values []string) (gates map[string]bool, out 
 			name, prefixed, plain = strings.TrimSpace(bare), prefixed || prefix != "", plain || prefix == ""
 		case prefix == "kube":
 			out = append(out, c.newProblem(fleet.Messagef("feature gate %s", name),
-				"this program takes no component before a gate", fleet.Messagef("write %s", bare)))
+				"component prefixes are not supported here", fleet.Messagef("use %s", bare)))
 			continue
 		case takesPrefix:
-			out = append(out, c.newProblem(fleet.Messagef("feature gate %s", name), "the only component is kube", "write each gate as NAME=true or NAME=false"))
+			out = append(out, c.newProblem(fleet.Messagef("feature gate %s", name), "the only component is kube", "set each gate as NAME=true or NAME=false"))
 			continue
 		}
 
@@ -74,14 +74,14 @@ func (c *kubeComponent) parseGates(values []string) (gates map[string]bool, out 
 		}
 	}
 	if prefixed && plain {
-		out = append(out, c.newProblem("argument feature-gates", "only some of its gates begin with kube:", "leave kube: out everywhere"))
+		out = append(out, c.newProblem("argument feature-gates", "only some of its gates begin with kube:", "remove all kube: prefixes"))
 	}
 	return gates, out
 }
 
 func (c *kubeComponent) nonBooleanGateProblem(name string) problem {
 	return c.newProblem(fleet.Messagef("feature gate %s", cmp.Or(name, "without a name")), "its value is neither true nor false",
-		"write NAME=true or NAME=false in feature-gates, with commas between the gates; in featureGates, NAME: true or NAME: false")
+		"use comma-separated NAME=true or NAME=false in feature-gates; in featureGates, NAME: true or NAME: false")
 }
 
 // emulatedMinor returns the minor version whose gates apply. A component can emulate up to three earlier minor versions, but
@@ -97,7 +97,7 @@ func (c *kubeComponent) emulatedMinor(values []string) (int, []problem) {
 		return minor, nil
 	}
 	reason := fleet.Messagef("Kubernetes v1.%d emulates one version from 1.%d to 1.%d", c.minor, oldest, c.minor)
-	return c.minor, []problem{c.newProblem("argument emulated-version", reason, "write one of these versions in quotes, or leave it out")}
+	return c.minor, []problem{c.newProblem("argument emulated-version", reason, "use one of these versions, in quotes, or remove it")}
 }
 
 // checkGate returns why the component rejects this value of a gate and how to fix it, or empty strings.
@@ -109,11 +109,11 @@ func (c *kubeComponent) checkGate(name string, on bool, emulated int) (reason, h
 	spec, existed := table.lookup(name, emulated)
 	switch first := table[name][0]; {
 	case !existed && first.stage == "alpha": // a gate that starts at a later stage may be backdated
-		return fleet.Messagef("it only comes with Kubernetes v1.%d, which is later than emulated-version", first.first),
-			"leave it out, or emulate a later version"
+		return fleet.Messagef("it requires Kubernetes v1.%d, which is later than emulated-version", first.first),
+			"remove it, or emulate a later version"
 	case spec.locked && spec.enabled != on:
 		since := table[name][slices.IndexFunc(table[name], func(l nameSpec) bool { return l.locked })].first
-		return fleet.Messagef("it is locked to %t in Kubernetes v1.%d and later", spec.enabled, since), "leave it out: the feature cannot be switched any more"
+		return fleet.Messagef("it is locked to %t in Kubernetes v1.%d and later", spec.enabled, since), "remove it: the feature can no longer be toggled"
 	}
 	return "", ""
 }
@@ -135,7 +135,7 @@ func (c *kubeComponent) dependencyProblems(gates map[string]bool) (out []problem
 		spec, _ := table.lookup(name, c.minor)
 		for _, needed := range spec.dependsOn {
 			if isOn(name) && !isOn(needed) {
-				reason := fleet.Messagef("it is on, and in Kubernetes v1.%d it needs %s, which is off", c.minor, needed)
+				reason := fleet.Messagef("it is enabled, but in Kubernetes v1.%d it requires %s, which is disabled", c.minor, needed)
 				out = append(out, c.newProblem(fleet.Messagef("feature gate %s", name), reason, fleet.Messagef("set %s to true, or %s to false", needed, name)))
 			}
 		}

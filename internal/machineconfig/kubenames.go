@@ -93,19 +93,19 @@ func (t nameTable) checkValue(name, value string, minor int) (reason, hint fleet
 	switch spec, _ := t.lookup(name, minor); spec.valueType {
 	case "bool":
 		_, err = strconv.ParseBool(value)
-		want, hint = "a boolean", `write "true" or "false"`
+		want, hint = "a boolean", `use "true" or "false"`
 	case "int":
 		_, err = strconv.ParseInt(value, 0, 64)
-		want, hint = "a whole number", "write digits only, without a unit"
+		want, hint = "an integer", "use digits only, without a unit"
 	case "uint":
 		_, err = strconv.ParseUint(value, 0, 64)
-		want, hint = "a whole number from 0", "write digits only, without a unit"
+		want, hint = "a non-negative integer", "use digits only, without a unit"
 	case "float":
 		_, err = strconv.ParseFloat(value, 64)
-		want, hint = "a number", "write it with a point, and without a unit"
+		want, hint = "a number", "use a decimal point and no unit"
 	case "duration":
 		_, err = time.ParseDuration(value)
-		want, hint = "a duration", "write it with the units h, m, s or ms, as in 1h30m"
+		want, hint = "a duration", "use the units h, m, s or ms, as in 1h30m"
 	}
 	if err == nil {
 		return "", ""
@@ -129,24 +129,24 @@ func (t nameTable) explainMissing(name string, prod product, minor int) (reason,
 		if spec.last >= minor {
 			continue
 		}
-		reason = fleet.Messagef("%s has removed it", prod.version(spec.last+1))
+		reason = fleet.Messagef("removed in %s", prod.version(spec.last+1))
 		if spec.enabled && spec.stage == "ga" {
-			return reason, "leave it out: the feature is on without it"
+			return reason, "remove it: the feature is already enabled"
 		}
 		if stable := strings.TrimPrefix(name, "experimental-"); t.has(stable, minor) {
-			return reason, fleet.Messagef("write %s", stable)
+			return reason, fleet.Messagef("use %s", stable)
 		}
-		return reason, "leave it out"
+		return reason, "remove it"
 	}
 	if spans := t[name]; len(spans) > 0 {
 		version := prod.version(spans[0].first)
-		return fleet.Messagef("it only comes with %s", version), fleet.Messagef("leave it out now, and add it after the upgrade to %s", version)
+		return fleet.Messagef("requires %s", version), fleet.Messagef("remove it until you upgrade to %s", version)
 	}
 	if bare := strings.TrimLeft(name, "-"); bare != name && t.has(bare, minor) {
-		return "Talos adds the dashes itself", fleet.Messagef("write %s", bare)
+		return "Talos adds the dashes itself", fleet.Messagef("use %s", bare)
 	}
 	if near := fleet.SimilarWords(name, t.names(minor)); len(near) > 0 {
-		return fleet.Messagef("%s does not know it", prod.name), fleet.Messagef("write %s", strings.Join(near, " or "))
+		return fleet.Messagef("unknown to %s", prod.name), fleet.Messagef("use %s", strings.Join(near, " or "))
 	}
-	return fleet.Messagef("%s does not know it", prod.name), "leave it out"
+	return fleet.Messagef("unknown to %s", prod.name), "remove it"
 }

@@ -85,8 +85,8 @@ func MinKubernetesForTalos(talosVersion, current string) string {
 // CheckKubernetesRollback rejects an older minor version once an upgrade has started to move the API servers to a newer one.
 func CheckKubernetesRollback(c fleet.Cluster, version string) error {
 	if started := c.KubernetesUpgrade.Version; fleet.IsNewerMinor(started, version) {
-		return fleet.Errorf(fleet.Refused, "%s is on its way to Kubernetes %s already, and cannot go back to an older minor", c.Name, started).
-			WithHint("go on: %s", fleet.Command("cluster kubernetes", c.Name))
+		return fleet.Errorf(fleet.Refused, "%s is already being upgraded to Kubernetes %s and cannot return to an older minor version", c.Name, started).
+			WithHint("continue: %s", fleet.Command("cluster kubernetes", c.Name))
 	}
 	return nil
 }

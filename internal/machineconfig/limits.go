@@ -58,7 +58,7 @@ func (b *Budget) AddPatch(text string) error {
 		}
 	}
 	if len(names) > yamlnode.MaxKeys {
-		return limitError("write $${ for a plain ${", "it uses more than %d variables", yamlnode.MaxKeys)
+		return limitError("use $${ for a literal ${", "it uses more than %d variables", yamlnode.MaxKeys)
 	}
 	for _, doc := range docs {
 		if b.operations += len(yamlnode.Items(doc)); b.operations > maxOperations {
@@ -148,7 +148,7 @@ func worthGuessing(names []string, size int) []string {
 	return names[:min(len(names), maxNames, 1+maxBytes/(size+1))]
 }
 
-const mergePatchHint = "write the values in a strategic merge patch instead"
+const mergePatchHint = "set the values in a strategic merge patch instead"
 
 func limitError(hint, format string, args ...any) error {
 	return explainLimit(&yamlnode.LimitError{Reason: fmt.Sprintf(format, args...), Hint: hint})

@@ -99,7 +99,7 @@ func mergeFindings(fromSchema, fromRender []schema.Finding) []schema.Finding {
 	}
 	for i, f := range fromSchema {
 		if f.Path == "machine.install.extraKernelArgs" && slices.ContainsFunc(fromSchema, isError) {
-			fromSchema[i].Hint = "put the arguments into the schematic (customization.extraKernelArgs)"
+			fromSchema[i].Hint = "put the arguments in the schematic (customization.extraKernelArgs)"
 		}
 	}
 	slices.SortStableFunc(fromSchema, func(a, b schema.Finding) int { return a.Line - b.Line })

@@ -28,15 +28,15 @@ func diagnoseLoadError(cause error, text string, nodes []*yaml.Node) error {
 	kind := yamlnode.Text(doc, "kind")
 	switch {
 	case errors.Is(cause, configloader.ErrNoConfig):
-		return errorAtNode(doc, "", "a document with nothing but its kind changes nothing").WithHint("write apiVersion: v1alpha1 and what is to change, or leave the document out")
+		return errorAtNode(doc, "", "a document with only a kind has no effect").WithHint("add apiVersion: v1alpha1 and the fields to change, or remove the document")
 	case strings.HasSuffix(message, "missing kind"):
-		return errorAtNode(doc, "", "a document with neither kind nor machine: or cluster:").
+		return errorAtNode(doc, "", "the document has no kind, machine: or cluster:").
 			WithHint("%s", missingKindHint)
 	case strings.HasSuffix(message, "missing apiVersion"):
-		return errorAtNode(doc, "", "document %s without apiVersion", kind).WithHint("write apiVersion: v1alpha1")
+		return errorAtNode(doc, "", "document %s has no apiVersion", kind).WithHint("set apiVersion: v1alpha1")
 	case strings.HasSuffix(message, "not registered"):
-		return errorAtNode(doc, "", "there is no document %s %s", yamlnode.Text(doc, "apiVersion"), kind).
-			WithHint("apiVersion is v1alpha1; compare kind with the reference of this Talos version")
+		return errorAtNode(doc, "", "unknown document %s %s", yamlnode.Text(doc, "apiVersion"), kind).
+			WithHint("apiVersion must be v1alpha1; check kind against the reference for this Talos version")
 	case strings.Contains(message, unknownKeysFound):
 		return diagnoseUnknownKey(cause, doc)
 	case strings.Contains(message, "null value is not allowed"):
@@ -121,7 +121,7 @@ func diagnoseTypeError(list string, doc *yaml.Node, lines lineMap) error {
 	}
 	line, message, hint := lines.original(m[1]), m[2], ""
 	if c := cannotConstruct.FindStringSubmatch(message); c != nil {
-		message, hint = fmt.Sprintf("%s where %s is wanted", describeYAMLTag(c[1]), describeGoType(c[2])), genericHint
+		message, hint = fmt.Sprintf("found %s, expected %s", describeYAMLTag(c[1]), describeGoType(c[2])), genericHint
 	}
 	n, path := findValueOnLine(doc, "", line)
 	if n == nil {
@@ -129,7 +129,7 @@ func diagnoseTypeError(list string, doc *yaml.Node, lines lineMap) error {
 	}
 	e := errorAtNode(n, path, "%s", stripYAMLValues(message))
 	if more != "" {
-		hint = strings.TrimPrefix(hint+"; there is more after it", "; ")
+		hint = strings.TrimPrefix(hint+"; more errors follow", "; ")
 	}
 	return e.WithHint("%s", hint)
 }
@@ -173,7 +173,7 @@ func describeYAMLTag(tag string) string {
 func describeGoType(typ string) string {
 	switch {
 	case strings.HasPrefix(typ, "int"), strings.HasPrefix(typ, "uint"):
-		return "a whole number"
+		return "an integer"
 	case typ == "bool":
 		return "true or false"
 	case typ == "string":
@@ -193,7 +193,7 @@ func diagnoseNullError(message string, lines lineMap) error {
 	if m == nil {
 		return fleet.Errorf(fleet.Invalid, "%s", stripYAMLValues(message))
 	}
-	return errorAtNode(&yaml.Node{Line: lines.original(m[2]), Column: 1}, m[1], "nothing where a value is wanted").WithHint("remove the line, or write a value")
+	return errorAtNode(&yaml.Node{Line: lines.original(m[2]), Column: 1}, m[1], "missing value").WithHint("remove the line, or set a value")
 }
 
 func diagnoseDeleteError(message string, doc *yaml.Node) error {
@@ -203,7 +203,7 @@ func diagnoseDeleteError(message string, doc *yaml.Node) error {
 	}
 	reason := message[strings.LastIndex(message, ": ")+2:]
 	return errorAtNode(n, "", "$patch: delete: %s", reason).
-		WithHint("a document is deleted with apiVersion, kind and, where it has one, name; a list element by its first key beside $patch; a key by its path")
+		WithHint("delete a document by apiVersion, kind and name (if any); a list element by its first key, next to $patch; a key by its path")
 }
 
 // findKey searches n recursively for a mapping key.
@@ -228,7 +228,7 @@ func diagnoseUnknownKey(cause error, doc *yaml.Node) error {
 			return errorAtNode(n, path, "no such field").WithHint("%s", genericHint)
 		}
 	}
-	return errorAtNode(doc, "", "a field that Talos does not know")
+	return errorAtNode(doc, "", "a field is unknown to Talos")
 }
 
 // findFirstUnknownKey walks n along the library's tree of unknown keys. That tree omits known siblings and list elements.

@@ -70,7 +70,7 @@ func loadBundle(text []byte) (*secrets.Bundle, error) {
 			return nil, typeErr
 		}
 		return nil, fleet.Errorf(fleet.Invalid, "secrets bundle: %s", stripYAMLValues(err.Error())).
-			WithHint("it must be what `talosctl gen secrets` writes")
+			WithHint("use the output of `talosctl gen secrets`")
 	}
 	return bundle, nil
 }

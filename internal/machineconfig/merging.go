@@ -13,7 +13,7 @@ import (
 
 // errNull replaces a panic of the library. It occurs when a patch sets null in a free-form section, such as admission plugin
 // settings, that already has a value.
-var errNull = errors.New("null cannot take the place of what the config has there")
+var errNull = errors.New("null cannot replace the existing value")
 
 func runMergeSafely(do func() error) (err error) {
 	defer func() {

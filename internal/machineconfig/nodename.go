@@ -34,7 +34,7 @@ func (in *Input) nameProblems(c config.Provider) []problem {
 		fqdn = h.Hostname()
 	}
 	if fqdn == "" {
-		return []problem{{"the hostname would be left to Talos" + wrongNameSuffix, "leave the hostname as the manager sets it"}}
+		return []problem{{"Talos would choose the hostname" + wrongNameSuffix, "keep the hostname that the manager sets"}}
 	}
 
 	host, _, _ := strings.Cut(fqdn, ".")
@@ -46,21 +46,21 @@ func (in *Input) nameProblems(c config.Provider) []problem {
 		return []problem{in.wrongNameProblem(override)}
 	case override == "" && host != fqdn && node != nil && node.RegisterWithFQDN():
 		return []problem{{
-			"with registerWithFQDN, Kubernetes would know the node by its hostname with the domain" + wrongNameSuffix,
-			"leave out registerWithFQDN, or the domain of the hostname",
+			"with registerWithFQDN, the node would register with its fully qualified hostname" + wrongNameSuffix,
+			"remove registerWithFQDN, or the hostname's domain",
 		}}
 	}
 	return nil
 }
 
 // wrongNameSuffix omits the node's name, so that servers that fail for the same reason are grouped.
-const wrongNameSuffix fleet.Message = ": the manager knows the node by another name, and would lose it"
+const wrongNameSuffix fleet.Message = ": the manager expects another name and would lose track of the node"
 
 func (in *Input) wrongNameProblem(name string) problem {
 	rename := fleet.Command("server assign", in.Server, "--hostname", fleet.NodeName(name))
 	return problem{
-		fleet.Messagef("the node would be called %q%s", name, wrongNameSuffix),
-		fleet.Messagef("leave the name out, or write ${hostname}. A server gets another node name before it is installed: %s", rename),
+		fleet.Messagef("the node would be named %q%s", name, wrongNameSuffix),
+		fleet.Messagef("remove the name, or use ${hostname}. To change a node name, set it before the install: %s", rename),
 	}
 }
 

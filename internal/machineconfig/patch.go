@@ -118,7 +118,7 @@ func checkPatchFormat(docs []*yaml.Node) error {
 		case d.Kind == yaml.MappingNode && (i == 0 || docs[0].Kind == yaml.MappingNode):
 		case d.Kind == yaml.SequenceNode && len(docs) == 1:
 		case d.Kind == yaml.SequenceNode, docs[0].Kind == yaml.SequenceNode:
-			return errorAtNode(d, "", "a JSON patch (RFC 6902) is a list in one document, with no other beside it").
+			return errorAtNode(d, "", "a JSON patch (RFC 6902) must be a list in a single document").
 				WithHint("put its operations into one list, and documents into another patch")
 		default:
 			return errorAtNode(d, "", "neither a map nor a list").

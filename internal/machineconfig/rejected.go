@@ -65,13 +65,13 @@ func CheckConfigOrPatch(text []byte) error {
 	for _, d := range docs {
 		known := func(key string) bool { return yamlnode.Get(d, key) != nil }
 		if d.Kind == yaml.MappingNode && !known("kind") && !slices.ContainsFunc(v1alpha1Keys(), known) {
-			return errorAtNode(d, "", "a document with neither kind nor machine: or cluster:").WithHint("%s", missingKindHint)
+			return errorAtNode(d, "", "the document has no kind, machine: or cluster:").WithHint("%s", missingKindHint)
 		}
 	}
 	return nil
 }
 
-const missingKindHint = "begin it with apiVersion: v1alpha1 and kind, or put the fields below machine: or cluster:"
+const missingKindHint = "start it with apiVersion: v1alpha1 and kind, or put the fields under machine: or cluster:"
 
 // IsCompleteConfig reports whether text is a machine config with cluster secrets rather than a patch.
 func IsCompleteConfig(text []byte) bool {
@@ -90,7 +90,7 @@ func loadPatchFiles(patches []Patch) ([]configpatcher.Patch, error) {
 			err = diagnoseRejectedText(err, p.Text)
 			hint := fleet.HintOf(err)
 			if strings.Contains(p.Text, "${") {
-				hint = strings.TrimPrefix(hint+"; talosctl knows no variables, and nor does this command: config render fills them in", "; ")
+				hint = strings.TrimPrefix(hint+"; like talosctl, this command does not expand variables: use config render", "; ")
 			}
 			return nil, fleet.Errorf(fleet.Invalid, "%s: %w", p.Name, err).WithHint("%s", hint).WithLocations(fleet.PatchLocation{Patch: p.Name, Reason: err.Error()})
 		}
@@ -119,11 +119,11 @@ func findFailingPatch(cause error, patches []Patch, try func(first []configpatch
 	switch {
 	case last.Name == "":
 	case strings.Contains(message, "JSON6902 patches are not supported"):
-		hint = "since Talos 1.12 a config is several documents: write a strategic merge patch, or have it rewritten: talos-manager config migrate FILE"
+		hint = "since Talos 1.12 a config has several documents: use a strategic merge patch, or migrate it: talos-manager config migrate FILE"
 	case strings.Contains(message, "lookup failed"):
-		hint = "the config has nothing there to delete: leave it out, or compare the names"
+		hint = "the config has nothing to delete there: remove it, or check the names"
 	case strings.Contains(message, "rfc6902"):
-		hint = "compare the path with the config; a strategic merge patch makes what is missing"
+		hint = "check the path against the config; a strategic merge patch creates missing fields"
 	}
 
 	if last.Name == "" {

@@ -115,8 +115,8 @@ func (r *rendering) prepare(secrets Key) (err error) {
 
 	if text := in.ephemeralVolumePatch(); text != "" {
 		if _, known := schema.LookupField("VolumeConfig", "", in.TalosVersion); !known {
-			return fleet.Errorf(fleet.Invalid, "Talos %s cannot have EPHEMERAL on a disk of its own", in.TalosVersion).
-				WithHint("it needs Talos v1.8 or newer; else clear the EPHEMERAL disk of the server's assignment")
+			return fleet.Errorf(fleet.Invalid, "Talos %s does not support EPHEMERAL on a separate disk", in.TalosVersion).
+				WithHint("use Talos v1.8 or newer, or clear the EPHEMERAL disk in the server's assignment")
 		}
 		r.steps = append(r.steps, r.newUserStep(Patch{Name: BuiltinPatchPrefix + "EPHEMERAL disk", Text: text}, nil))
 	}

@@ -41,7 +41,7 @@ func SecretsWithNewCAs(cluster *fleet.Cluster, apis []fleet.API, now time.Time) 
 		}
 		ca, err := newCA(now)
 		if err != nil {
-			return nil, fmt.Errorf("make an authority for %s: %w", api, err)
+			return nil, fmt.Errorf("create a CA for %s: %w", api, err)
 		}
 		*target = x509.NewCertificateAndKeyFromCertificateAuthority(ca)
 	}

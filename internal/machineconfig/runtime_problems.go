@@ -109,11 +109,11 @@ func checkImage(ref, talos string) (text, hint fleet.Message) {
 	}
 
 	oldest, newest := KubernetesRange(talos) // too slow to compute for valid images
-	hint = fleet.Messagef("leave the image out: it follows the cluster's Kubernetes version; or write a tag from %s to %s", oldest, newest)
+	hint = fleet.Messagef("omit the image to follow the cluster's Kubernetes version, or use a tag from %s to %s", oldest, newest)
 	if !tagged {
-		return fleet.Messagef("%s has no tag with a version, which Talos %s wants", ref, talos), hint
+		return fleet.Messagef("%s has no version tag, which Talos %s requires", ref, talos), hint
 	}
-	return fleet.Messagef("%s: %v: it takes Kubernetes %s to %s", ref, err, oldest, newest), hint
+	return fleet.Messagef("%s: %v: it supports Kubernetes %s to %s", ref, err, oldest, newest), hint
 }
 
 // KubernetesRange returns the oldest and newest Kubernetes minor version that a Talos version supports, such as v1.32 and v1.37.
@@ -150,7 +150,7 @@ func fileProblems(files []*v1alpha1.MachineFile, talos string) (out []problem) {
 			continue
 		}
 		if reason, hint := checkFile(f, earlier, talos); reason != "" {
-			out = append(out, problem{fleet.Messagef("file %q: %s: each boot would stop there", f.FilePath, reason), hint})
+			out = append(out, problem{fleet.Messagef("file %q: %s: every boot would fail", f.FilePath, reason), hint})
 		}
 		earlier[f.FilePath] = true
 	}
@@ -176,24 +176,24 @@ func checkFile(f *v1alpha1.MachineFile, earlier map[string]bool, talos string) (
 	hasFileDocuments := !fleet.IsNewerMinor("v1.14", talos)
 	switch {
 	case f.FileOp == "":
-		return "it has no op", "write op: create"
+		return "op is missing", "use op: create"
 	case !slices.Contains(ops, f.FileOp):
 		if near := fleet.SimilarWords(strings.ToLower(f.FileOp), ops); len(near) > 0 {
-			return fleet.Messagef("there is no op %q", f.FileOp), fleet.Messagef("write op: %s", near[0])
+			return fleet.Messagef("unknown op %q", f.FileOp), fleet.Messagef("use op: %s", near[0])
 		}
-		return fleet.Messagef("there is no op %q", f.FileOp), "write op: create, append or overwrite"
+		return fleet.Messagef("unknown op %q", f.FileOp), "use op: create, append or overwrite"
 	case f.FilePath == "" || strings.HasSuffix(f.FilePath, "/"):
-		return "its path names no file", "write path: /var/… with the name of the file at the end"
+		return "its path has no file name", "use path: /var/…, ending in the file name"
 	case f.FilePath == criCustomizationPath && earlier[criCustomizationPath]:
-		return "it is there twice, and Talos takes one", duplicateCRIFileHint(hasFileDocuments)
+		return "it is listed twice, and Talos accepts only one", duplicateCRIFileHint(hasFileDocuments)
 	case f.FilePath == criCustomizationPath && hasFileDocuments && f.FileOp != "create":
-		return fleet.Messagef("Talos v1.14 and newer have no such file to %s", f.FileOp), "write op: create"
+		return fleet.Messagef("Talos v1.14 and newer have no such file to %s", f.FileOp), "use op: create"
 	case f.FilePath == criCustomizationPath, path.Dir(f.FilePath) == staticPodDir:
 		return "", ""
 	case !inVar && f.FileOp == "create":
-		return "Talos creates files below /var only", outsideVarHint(f.FilePath, hasFileDocuments)
+		return "Talos creates files only under /var", outsideVarHint(f.FilePath, hasFileDocuments)
 	case inVar && f.FileOp != "create" && !earlier[f.FilePath]:
-		return fleet.Messagef("there is nothing to %s on a new node, whose /var is empty", f.FileOp), "write op: create, with all of its content"
+		return fleet.Messagef("there is nothing to %s on a new node, whose /var is empty", f.FileOp), "use op: create, with the full content"
 	}
 
 	return "", ""
@@ -201,9 +201,9 @@ func checkFile(f *v1alpha1.MachineFile, earlier map[string]bool, talos string) (
 
 func duplicateCRIFileHint(hasFileDocuments bool) fleet.Message {
 	if hasFileDocuments {
-		return "write a document CRICustomizationConfig for each instead, with a name and content: all of them count"
+		return "use a CRICustomizationConfig document for each, with name and content: all are applied"
 	}
-	return "put the contents of both into one: later lists and tables go below the earlier ones"
+	return "merge both into one file, with later lists and tables after the earlier ones"
 }
 
 // outsideVarHint suggests an alternative to creating a file outside /var.
@@ -211,13 +211,13 @@ func outsideVarHint(file string, hasFileDocuments bool) fleet.Message {
 	name, etc := strings.CutPrefix(path.Clean("/"+file), "/etc/")
 	switch {
 	case strings.HasPrefix(name, "cri/") && hasFileDocuments:
-		return "settings of containerd are a document CRICustomizationConfig with name and content"
+		return "containerd settings belong in a CRICustomizationConfig document with name and content"
 	case strings.HasPrefix(name, "cri/"):
-		return "settings of containerd go to " + criCustomizationPath
+		return "containerd settings belong in " + criCustomizationPath
 	case etc && hasFileDocuments && isUserEtcFile(name):
-		return fleet.Messagef("files in /etc are a document EtcFileConfig with name: %s, mode and contents; or write path: /var/etc/%s", name, name)
+		return fleet.Messagef("for files in /etc, use an EtcFileConfig document with name: %s, mode and contents; or use path: /var/etc/%s", name, name)
 	}
-	return fleet.Messagef("write path: /var%s, and have what reads it look there", path.Clean("/"+file))
+	return fleet.Messagef("use path: /var%s, and point its consumers there", path.Clean("/"+file))
 }
 
 // isUserEtcFile reports whether Talos lets users manage this file under /etc.

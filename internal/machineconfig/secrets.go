@@ -35,7 +35,7 @@ func newSecrets(talosVersion string, now time.Time, options ...secrets.Option) (
 	}
 	bundle, err := secrets.NewBundle(secrets.NewFixedClock(now), contract, options...)
 	if err != nil {
-		return nil, fmt.Errorf("make secrets: %w", err)
+		return nil, fmt.Errorf("generate secrets: %w", err)
 	}
 	return yaml.Marshal(bundle)
 }
@@ -77,8 +77,8 @@ func ExtractSecrets(raw []byte, now time.Time) ([]byte, error) {
 	case len(bundles) == 1:
 		return bundles[0], nil
 	case len(bundles) > 1:
-		return nil, fleet.Errorf(fleet.Invalid, "it holds %d secrets bundles that differ", len(bundles)).
-			WithHint("give one of them: the file of one cluster, or the machine config of one control plane")
+		return nil, fleet.Errorf(fleet.Invalid, "it contains %d different secrets bundles", len(bundles)).
+			WithHint("pass only one: a single cluster's file, or a control plane's machine config")
 	case configErr != nil:
 		return nil, configErr
 	}
@@ -103,7 +103,7 @@ func parseBundle(text []byte) (*secrets.Bundle, error) {
 		return nil, err
 	}
 	if bundle.Certs == nil || bundle.Certs.OS == nil || bundle.Certs.K8s == nil || bundle.Certs.Etcd == nil || bundle.Cluster == nil || bundle.Secrets == nil {
-		return nil, fmt.Errorf("it lacks certificates or the cluster's id")
+		return nil, fmt.Errorf("it lacks certificates or the cluster ID")
 	}
 	bundle.Clock = secrets.NewClock()
 	return bundle, nil
@@ -127,7 +127,7 @@ func Talosconfig(cluster *fleet.Cluster, endpoints []string, nodes ...string) ([
 func parseContract(version string) (*config.VersionContract, error) {
 	contract, err := config.ParseContractFromVersion(version)
 	if err != nil {
-		return nil, fleet.Errorf(fleet.Invalid, "Talos version %q: %w", version, err).WithHint("write it as v1.14.1")
+		return nil, fleet.Errorf(fleet.Invalid, "Talos version %q: %w", version, err).WithHint("use a version like v1.14.1")
 	}
 	return contract, nil
 }

@@ -75,7 +75,7 @@ func (r *rendering) applyPatch(patch *expandedPatch, d *documents) error {
 			old, err := legacySections[i].fromDocument(doc)
 			if err != nil {
 				return fleet.Errorf(fleet.Invalid, "%s: %s keeps %s.%s instead of this document: %w", doc.Kind(), r.legacyOverrides[doc.Kind()], legacySections[i].parent, legacySections[i].name, err).
-					WithHint("write this in %s.%s, too, or take what that patch says out of it", legacySections[i].parent, legacySections[i].name)
+					WithHint("set this in %s.%s too, or remove that section from the other patch", legacySections[i].parent, legacySections[i].name)
 			}
 			doc = old
 		}
@@ -117,7 +117,7 @@ func (s legacySection) fromDocument(doc config.Document) (config.Document, error
 	p, err := parse.Load([]byte(old), yamlnode.Stored, configloader.WithNoValidation())
 	if err != nil {
 		if unknown := parseUnknownKeys(err); len(unknown) > 0 {
-			return nil, fleet.Errorf(fleet.Invalid, "there is no %s", unknown[0])
+			return nil, fleet.Errorf(fleet.Invalid, "unknown field %s", unknown[0])
 		}
 		return nil, err
 	}

@@ -45,15 +45,15 @@ func (n *Node) checkSubnets(c config.Provider) (outcome checkOutcome) {
 		switch {
 		case len(matching) > 0:
 			outcome.refusals = append(outcome.refusals, problem{
-				fleet.Messagef("the node's addresses in %s (%s) lie in the subnets of pods or services, where Talos ignores them: %s",
+				fleet.Messagef("the node's addresses in %s (%s) are in the pod or service subnets, where Talos ignores them: %s",
 					subnets, filter.setting, filter.consequence),
-				"give pods and services subnets that do not overlap the network of the nodes",
+				"use pod and service subnets that do not overlap the node network",
 			})
 		case filter.setting == defaultKubeletFilter:
 			if n.Observed != nil || n.Provider != fleet.HetznerCloud { // Cloud DHCP may assign a private IPv4 address
 				outcome.warnings = append(outcome.warnings, problem{
-					"Talos picks the address of the kubelet from the family of the service subnets, in which the node is not known to have one: " + noKubeletConsequence,
-					"give pods and services subnets of the family that the node has, or the node an address of theirs",
+					"Talos picks the kubelet's address from the IP family of the service subnets, in which the node has no known address: " + noKubeletConsequence,
+					"use pod and service subnets in the node's IP family, or add a node address in theirs",
 				})
 			}
 		case n.allAddressesKnown(c):
@@ -62,7 +62,7 @@ func (n *Node) checkSubnets(c config.Provider) (outcome checkOutcome) {
 			})
 		default:
 			outcome.warnings = append(outcome.warnings, problem{
-				fleet.Messagef("the node is not known to get an address in %s (%s): without one, %s", subnets, filter.setting, filter.consequence),
+				fleet.Messagef("the node has no known address in %s (%s): without one, %s", subnets, filter.setting, filter.consequence),
 				addAddressHint,
 			})
 		}
@@ -70,7 +70,7 @@ func (n *Node) checkSubnets(c config.Provider) (outcome checkOutcome) {
 	return outcome
 }
 
-const addAddressHint = "give the node an address there first (in a vSwitch: the recipe vswitch-vlan), or write a subnet in which it has one"
+const addAddressHint = "first assign the node an address there (for a vSwitch, use the vswitch-vlan recipe), or use a subnet that it is in"
 
 // subnetFilters returns the filters that a config sets, or Talos' defaults for them.
 func (n *Node) subnetFilters(c config.Provider) (all []subnetFilter) {

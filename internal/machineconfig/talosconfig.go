@@ -27,7 +27,7 @@ type TalosContext struct {
 }
 
 // controlPlaneConfigHint names the alternative to an unusable talosconfig.
-const controlPlaneConfigHint = "give the machine config of a control plane, too: --secrets @controlplane.yaml"
+const controlPlaneConfigHint = "also pass a control plane's machine config: --secrets @controlplane.yaml"
 
 // ParseAdminContext parses one context of a talosconfig and checks that it may read the cluster's secrets, which takes an
 // os:admin certificate. An empty context selects the default of talosctl.
@@ -63,26 +63,26 @@ func ParseAdminContext(raw []byte, context string, now time.Time) (tc TalosConte
 // checkCanReadSecrets rejects a context whose certificate has expired or may not read machine configs.
 func checkCanReadSecrets(name string, c *config.Context, now time.Time) error {
 	if c.Auth.SideroV1 != nil {
-		return fleet.Errorf(fleet.Refused, "context %s of the talosconfig leads to Omni, which gives no secrets to it", name).
-			WithHint("if it was imported into Omni, omnictl kept the machine configs in an archive: %s. Omni gives out no secrets of clusters that it made", controlPlaneConfigHint)
+		return fleet.Errorf(fleet.Refused, "talosconfig context %s points to Omni, which does not expose secrets", name).
+			WithHint("if it was imported into Omni, omnictl kept the machine configs in an archive: %s. Omni does not export secrets of clusters that it created", controlPlaneConfigHint)
 	}
 	text, _ := base64.StdEncoding.DecodeString(c.Crt)
 	block, _ := pem.Decode(text)
 	if block == nil {
-		return fleet.Errorf(fleet.Invalid, "context %s of the talosconfig has no client certificate", name).WithHint("%s", controlPlaneConfigHint)
+		return fleet.Errorf(fleet.Invalid, "talosconfig context %s has no client certificate", name).WithHint("%s", controlPlaneConfigHint)
 	}
 	crt, err := x509.ParseCertificate(block.Bytes)
 	if err != nil {
-		return fleet.Errorf(fleet.Invalid, "context %s of the talosconfig has a client certificate that cannot be read", name).WithHint("%s", controlPlaneConfigHint)
+		return fleet.Errorf(fleet.Invalid, "talosconfig context %s has an invalid client certificate", name).WithHint("%s", controlPlaneConfigHint)
 	}
 
 	switch roles := crt.Subject.Organization; {
 	case now.After(crt.NotAfter):
-		return fleet.Errorf(fleet.Refused, "the client certificate of context %s ended on %s", name, crt.NotAfter.UTC().Format(time.DateOnly)).
-			WithHint("%s. The manager makes a new certificate with it", controlPlaneConfigHint)
+		return fleet.Errorf(fleet.Refused, "the client certificate of context %s expired on %s", name, crt.NotAfter.UTC().Format(time.DateOnly)).
+			WithHint("%s. The manager uses it to issue a new certificate", controlPlaneConfigHint)
 	case !slices.Contains(roles, string(role.Admin)):
-		return fleet.Errorf(fleet.Refused, "the client certificate of context %s has the role %s, which may not read the secrets of the cluster", name, strings.Join(roles, ", ")).
-			WithHint("use one of the role %s, or %s", role.Admin, controlPlaneConfigHint)
+		return fleet.Errorf(fleet.Refused, "the client certificate of context %s has the role %s, which cannot read cluster secrets", name, strings.Join(roles, ", ")).
+			WithHint("use one with the role %s, or %s", role.Admin, controlPlaneConfigHint)
 	}
 	return nil
 }

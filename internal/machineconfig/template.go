@@ -74,7 +74,7 @@ func (t *template) mask() (string, error) {
 		return t.text, nil
 	}
 	if i := strings.IndexFunc(t.text, func(r rune) bool { return r >= firstMark }); i >= 0 {
-		return "", errorAtOffset(t.text, i, "a character for private use, which cannot stand beside variables")
+		return "", errorAtOffset(t.text, i, "a Unicode private-use character cannot be combined with variables")
 	}
 
 	var out strings.Builder
@@ -145,7 +145,7 @@ func syntaxError(text string, err error) error {
 		return err
 	}
 	if line := schema.FindEllipsisLine(text); line > 0 {
-		return fleet.ErrorAt(fleet.PatchLocation{Line: line, Column: 1, Reason: "no YAML: ... stands for what a guide leaves out"}).
+		return fleet.ErrorAt(fleet.PatchLocation{Line: line, Column: 1, Reason: "invalid YAML: ... is a placeholder for omitted lines"}).
 			WithHint("remove line %d", line)
 	}
 	e, ok := errors.AsType[*yaml.LoadError](err)
@@ -154,15 +154,15 @@ func syntaxError(text string, err error) error {
 		if !found {
 			reason = err.Error()
 		}
-		return fleet.Errorf(fleet.Invalid, "no YAML: %s", reason).WithHint("it must be plain text in UTF-8")
+		return fleet.Errorf(fleet.Invalid, "invalid YAML: %s", reason).WithHint("use plain UTF-8 text")
 	}
-	loc := fleet.PatchLocation{Line: e.Mark.Line, Column: max(e.Mark.Column, 1), Reason: "no YAML: " + e.Message}
+	loc := fleet.PatchLocation{Line: e.Mark.Line, Column: max(e.Mark.Column, 1), Reason: "invalid YAML: " + e.Message}
 	if message, hint := schema.DetectTemplate(text, e.Mark.Line); message != "" {
-		loc.Reason = "no YAML: " + message
+		loc.Reason = "invalid YAML: " + message
 		return fleet.ErrorAt(loc).WithHint("%s", hint)
 	}
 	return fleet.ErrorAt(loc).
-		WithHint("look at the indentation and the quotes there and on the line before; YAML wants spaces, no tabs")
+		WithHint("check the indentation and quotes on this and the previous line; use spaces, not tabs")
 }
 
 // substitute returns a copy of the documents with all variables replaced. Nodes keep their positions in the original text.
@@ -281,7 +281,7 @@ func (s *substitution) resolve(ref varRef) string {
 	case value == "":
 		s.fail(ref, fmt.Sprintf("variable ${%s} has no value for this server", ref.name))
 	case !utf8.ValidString(value):
-		s.fail(ref, fmt.Sprintf("variable ${%s} is no text", ref.name))
+		s.fail(ref, fmt.Sprintf("variable ${%s} is not valid text", ref.name))
 	}
 	return value
 }
@@ -292,7 +292,7 @@ func (s *substitution) combinedError() error {
 	if len(more) == 0 {
 		return first
 	}
-	further := ", and further on ${" + strings.Join(more, "}, ${") + "}"
+	further := ", and also ${" + strings.Join(more, "}, ${") + "}"
 	locations := slices.Clone(fleet.LocationsOf(first))
 	for i := range locations {
 		locations[i].Reason += further

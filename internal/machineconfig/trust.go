@@ -92,7 +92,7 @@ func KubeconfigStaleReason(kubeconfig []byte, cluster *fleet.Cluster) (string, e
 	}
 	for _, user := range c.AuthInfos {
 		if !isSignedBy(user.ClientCertificateData, t.kubernetes.Crt) {
-			return "it has no certificates of the new authority yet", nil
+			return "it has no certificates from the new CA yet", nil
 		}
 	}
 	for _, entry := range c.Clusters {

@@ -40,7 +40,7 @@ func NextUpgrade(current, target string, releases []string) (string, error) {
 		}
 	}
 	if next.IsZero() {
-		return "", fleet.Errorf(fleet.NotFound, "the image factory lists no release that Talos %s can be upgraded to", current)
+		return "", fleet.Errorf(fleet.NotFound, "the Image Factory lists no release that Talos %s can be upgraded to", current)
 	}
 	return next.String(), nil
 }

@@ -34,26 +34,26 @@ func (n *Node) uplinkWarnings(c config.Provider, in *Input) []problem {
 	}
 	if !slices.Contains(staticAddresses(c), addr) {
 		return []problem{{
-			"the config ends Talos' default DHCP, and does not have the address at which the manager reaches the node: unless META has it, the node would be cut off",
-			"keep DHCP on the network card, with a DHCPv4Config (in machine.network.interfaces: dhcp: true), or write its address with the recipe static-address",
+			"the config disables Talos' default DHCP and lacks the address that the manager connects to: unless META has it, the node would be unreachable",
+			"keep DHCP on the interface, with a DHCPv4Config (in machine.network.interfaces: dhcp: true), or set its address with the static-address recipe",
 		}}
 	}
 	if n.isReachedPrivately() || len(c.NetworkBGPInstanceConfigs()) > 0 {
 		return nil
 	}
 
-	const hint = "write the routes as the recipe static-address does: one to ${gateway}/32 without a gateway, and the default route with the gateway ${gateway}"
+	const hint = "set the routes as the static-address recipe does: one to ${gateway}/32 without a gateway, and the default route with the gateway ${gateway}"
 	routes := staticRoutes(c)
 	i := slices.IndexFunc(routes, staticRoute.isDefault)
 	if i < 0 {
-		return []problem{{"the node has a static address and no default route for IPv4: its answers would not get to the manager", hint}}
+		return []problem{{"the node has a static address and no default route for IPv4: its responses would not reach the manager", hint}}
 	}
 	gateway := routes[i].gateway
 	if known, err := netip.ParseAddr(in.Variables["gateway"]); err == nil && known != gateway {
-		return []problem{{fleet.Messagef("the default route leads to %s, which is not the gateway of the server", gateway), hint}}
+		return []problem{{fleet.Messagef("the default route points to %s, which is not the server's gateway", gateway), hint}}
 	}
 	if !slices.ContainsFunc(routes, func(r staticRoute) bool { return !r.gateway.IsValid() && r.destination.Contains(gateway) }) {
-		return []problem{{"the gateway of the default route is in no network of the node, so the kernel refuses the route", hint}}
+		return []problem{{"the gateway of the default route is outside the node's networks, so the kernel rejects the route", hint}}
 	}
 	return nil
 }

@@ -111,8 +111,8 @@ func findingToError(f schema.Finding, cause error) *fleet.Error {
 
 // defaultHints applies to findings without a hint of their own.
 var defaultHints = map[schema.Problem]fleet.Message{
-	schema.Gone:         "leave it out for this version",
-	schema.DuplicateKey: "keep one of the two",
+	schema.Gone:         "remove it for this version",
+	schema.DuplicateKey: "remove one of them",
 }
 
 // schemaHint returns the schema's suggested fix for a line of a patch, or "".

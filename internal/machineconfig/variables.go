@@ -22,25 +22,25 @@ type VariableInfo struct{ Name, Description string }
 // reference application.
 func BuiltInVariables() []VariableInfo {
 	return []VariableInfo{
-		{"hostname", "name of the node"},
+		{"hostname", "node name"},
 		{"private_ip", "address in the private network, without prefix length"},
-		{"public_ip", "public IPv4 address, or IPv6 where the server has no IPv4"},
+		{"public_ip", "public IPv4 address, or IPv6 if the server has no IPv4"},
 		{"vlan", "VLAN of the cluster's vSwitch; dedicated servers only"},
 		{"bootstrap_disk_wwid", "WWID of the install disk"},
 		{"public_ipv6", "public IPv6 address"},
 		{"gateway", "IPv4 default gateway"},
-		{"mac", "MAC address of the network card with the public address"},
+		{"mac", "MAC address of the public network interface"},
 		{"private_prefix", "prefix length of the private network"},
 		{"private_mtu", "MTU of the private network: 1400 on a vSwitch, 1450 in a Cloud network"},
-		{"server_name", "name of the server at the provider"},
-		{"server_id", "number or id of the server at the provider"},
-		{"product", "product of the server: AX41-NVMe, cx23"},
-		{"location", "location of the server: FSN1-DC8, fsn1"},
+		{"server_name", "server name at the provider"},
+		{"server_id", "server number or ID at the provider"},
+		{"product", "server product: AX41-NVMe, cx23"},
+		{"location", "server location: FSN1-DC8, fsn1"},
 		{"uuid", "SMBIOS UUID of the machine"},
 		{"architecture", "amd64 or arm64"},
 		{"provider", "hetzner_robot or hetzner_cloud"},
 		{"role", "controlplane or worker"},
-		{"cluster_name", "name of the cluster"},
+		{"cluster_name", "cluster name"},
 		{"endpoint", "https://host:port of the cluster's Kubernetes API"},
 		{"talos_version", "Talos version, v1.14.1"},
 		{"kubernetes_version", "Kubernetes version, v1.36.3"},
@@ -57,8 +57,8 @@ var variableName = regexp.MustCompile(`^` + fleet.VariableNamePattern + `$`)
 func CheckVariables(custom map[string]string) error {
 	for _, name := range slices.Sorted(maps.Keys(custom)) {
 		if !variableName.MatchString(name) {
-			return fleet.Errorf(fleet.Invalid, "variable name %q", name).
-				WithHint("use a letter of a-z first, then a-z, 0-9, '_', '.' and '-', 63 in all at most")
+			return fleet.Errorf(fleet.Invalid, "invalid variable name %q", name).
+				WithHint("start with a-z, then use a-z, 0-9, '_', '.' and '-', up to 63 characters")
 		}
 		if isBuiltInVariable(name) {
 			return fleet.Errorf(fleet.Invalid, "variable %q is built in", name).WithHint("choose another name")

@@ -53,18 +53,18 @@ func CheckUpgradeTarget(talos, nextTalos, kubernetes, nextKubernetes string) err
 
 	for _, v := range []struct{ name, runs, next string }{{"Talos", talos, nextTalos}, {"Kubernetes", kubernetes, nextKubernetes}} {
 		if fleet.IsNewerMinor(v.runs, v.next) {
-			return fleet.Errorf(fleet.Invalid, "%s %s is older than %s, which runs", v.name, v.next, v.runs).WithHint("name that version or a later one: nodes are never taken back")
+			return fleet.Errorf(fleet.Invalid, "%s %s is older than the running %s", v.name, v.next, v.runs).WithHint("specify that version or a later one: nodes are never downgraded")
 		}
 	}
 	from, _ := compatibility.ParseTalosVersion(&machine.VersionInfo{Tag: talos}) // both parse, as CheckVersions has verified
 	to, _ := compatibility.ParseTalosVersion(&machine.VersionInfo{Tag: nextTalos})
 	if err := to.UpgradeableFrom(from); err != nil {
-		return fleet.Errorf(fleet.Invalid, "%w", err).WithHint("upgrade to a version between them first")
+		return fleet.Errorf(fleet.Invalid, "%w", err).WithHint("upgrade to an intermediate version first")
 	}
 
 	current, _ := parseContract(kubernetes) // Kubernetes versions parse like Talos versions
 	if next, _ := parseContract(nextKubernetes); next.Minor > current.Minor+1 {
-		return fleet.Errorf(fleet.Invalid, "Kubernetes %s cannot be upgraded to %s at once", kubernetes, nextKubernetes).WithHint("upgrade minor by minor: to v1.%d first", current.Minor+1)
+		return fleet.Errorf(fleet.Invalid, "Kubernetes %s cannot be upgraded directly to %s", kubernetes, nextKubernetes).WithHint("upgrade one minor version at a time: first to v1.%d", current.Minor+1)
 	}
 	return nil
 }
@@ -75,7 +75,7 @@ func CheckForm(form, talos string) error {
 		return err
 	}
 	if fleet.IsNewerMinor(form, talos) {
-		return fleet.Errorf(fleet.Invalid, "Talos %s cannot read machine configs in the form of %s", talos, form).WithHint("upgrade all nodes first")
+		return fleet.Errorf(fleet.Invalid, "Talos %s does not support config version %s", talos, form).WithHint("upgrade all nodes first")
 	}
 	return nil
 }
@@ -86,7 +86,7 @@ func CheckTalosVersion(version string) error {
 		return err
 	}
 	if fleet.IsNewerMinor(version, NewestTalos()) {
-		return fleet.Errorf(fleet.Invalid, "Talos %s is newer than this program, which knows versions up to %s", version, NewestTalos()).WithHint("install a newer talos-manager")
+		return fleet.Errorf(fleet.Invalid, "Talos %s is too new: this talos-manager supports up to %s", version, NewestTalos()).WithHint("install a newer talos-manager")
 	}
 	return nil
 }
@@ -97,7 +97,7 @@ func CheckUpgrade(from, to string) error {
 		return err
 	}
 	if fleet.IsNewerMinor(from, to) {
-		return fleet.Errorf(fleet.Invalid, "Talos %s is older than %s, the version before the upgrade", to, from).WithHint("name the older one first")
+		return fleet.Errorf(fleet.Invalid, "Talos %s is older than %s, the version before the upgrade", to, from).WithHint("specify the older one first")
 	}
 	return nil
 }
@@ -105,13 +105,13 @@ func CheckUpgrade(from, to string) error {
 // checkVersionFormats rejects versions that do not parse, and Talos versions before v1.6.
 func checkVersionFormats(talos, kubernetes string) error {
 	if _, err := compatibility.ParseTalosVersion(&machine.VersionInfo{Tag: talos}); err != nil {
-		return fleet.Errorf(fleet.Invalid, "Talos version %q: %w", talos, err).WithHint("write it as %s", NewestTalos())
+		return fleet.Errorf(fleet.Invalid, "Talos version %q: %w", talos, err).WithHint("use a version like %s", NewestTalos())
 	}
 	if c, err := parseContract(talos); err != nil || !c.Greater(config.TalosVersion1_5) {
-		return fleet.Errorf(fleet.Invalid, "Talos %s is too old: configs are made for v1.6 and newer", talos).WithHint("upgrade it with talosctl first, minor by minor")
+		return fleet.Errorf(fleet.Invalid, "Talos %s is too old: v1.6 or newer is required", talos).WithHint("upgrade it with talosctl first, one minor version at a time")
 	}
 	if _, err := compatibility.ParseKubernetesVersion(strings.TrimPrefix(kubernetes, "v")); err != nil {
-		return fleet.Errorf(fleet.Invalid, "Kubernetes version %q: %w", kubernetes, err).WithHint("write it as %s", DefaultKubernetes())
+		return fleet.Errorf(fleet.Invalid, "Kubernetes version %q: %w", kubernetes, err).WithHint("use a version like %s", DefaultKubernetes())
 	}
 	return nil
 }

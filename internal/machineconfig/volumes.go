@@ -65,12 +65,12 @@ func (n *Node) checkVolumes(c config.Config, in *Input) (outcome checkOutcome) {
 var arrayDevicePath = regexp.MustCompile(`/dev/(md|dm-|mapper)|/by-id/(md|dm|lvm)-`)
 
 func (f volumeFault) toProblem() problem {
-	outcome := fleet.Message("is never made")
+	outcome := fleet.Message("is never created")
 	switch {
 	case f.partitionNumber > 0:
-		outcome = "cannot be used, so the node does not finish its boot"
+		outcome = "cannot be used, so the node does not finish booting"
 	case f.blocksBoot:
-		outcome = "cannot be made, so a new or reset node does not start"
+		outcome = "cannot be created, so a new or reset node does not start"
 	}
 	return problem{fleet.Messagef("%s %s: %s", f.name, outcome, f.reason), f.hint}
 }
@@ -168,7 +168,7 @@ func (s serverDisks) arrayWarnings(c config.Config) (warnings []problem) {
 			}
 		}
 		if len(s.disks) > 0 && members < 2 {
-			text := fleet.Messagef("RAIDArrayConfig %s is never made: beside the system disk, fewer than two disks of the server match %s",
+			text := fleet.Messagef("RAIDArrayConfig %s is never created: fewer than two non-system disks match %s",
 				array.Name(), selector)
 			warnings = append(warnings, problem{text, otherDiskHint})
 		}

@@ -74,7 +74,7 @@ func (l *diskLayout) placeAll(volumes []volume) (faults []volumeFault) {
 		found := l.place(v)
 		if len(found) == 0 && len(faults) > 0 && !faults[0].blocksBoot && !l.isFormatted(v) {
 			first := faults[0]
-			found = []volumeFault{{v, fleet.Messagef("Talos makes it after %s, which fails", first.name), first.hint, first.certain}}
+			found = []volumeFault{{v, fleet.Messagef("Talos creates it after %s, which fails", first.name), first.hint, first.certain}}
 		}
 		faults = append(faults, found...)
 	}
@@ -119,7 +119,7 @@ func (l *diskLayout) place(v volume) []volumeFault {
 	for _, d := range l.disks {
 		m, err := d.matches(v.selector)
 		if err != nil {
-			return []volumeFault{{v, fleet.Messagef("its disk selector fails: %s", err.Error()), "correct the expression", true}}
+			return []volumeFault{{v, fleet.Messagef("its disk selector fails: %s", err.Error()), "fix the expression", true}}
 		}
 		if m != matchNo {
 			candidates = append(candidates, d)
@@ -132,7 +132,7 @@ func (l *diskLayout) place(v volume) []volumeFault {
 	case len(candidates) == 0 && v.partitionNumber > 0:
 		return []volumeFault{{v, "the server has no such disk", otherDiskHint, true}}
 	case len(candidates) == 0:
-		return []volumeFault{{v, fleet.Messagef("no disk of the server matches %s", v.selector), otherDiskHint, true}}
+		return []volumeFault{{v, fleet.Messagef("no disk on the server matches %s", v.selector), otherDiskHint, true}}
 	case strings.Contains(v.selector, "dev_path") && len(l.disks) > 1 && !l.running:
 		l.guessed = true
 	}
@@ -141,7 +141,7 @@ func (l *diskLayout) place(v volume) []volumeFault {
 		return l.allocateWholeDisk(v, candidates, certain)
 	}
 	if v.partitionNumber > 0 && len(candidates) == 1 && candidates[0].system {
-		return []volumeFault{{v, "it is the system disk, or no disk of the server", otherDiskHint, !l.guessed && len(certain) == 1}}
+		return []volumeFault{{v, "it is the system disk, or does not exist on the server", otherDiskHint, !l.guessed && len(certain) == 1}}
 	}
 	fitting := slices.DeleteFunc(slices.Clone(candidates), func(d *layoutDisk) bool { return d.free < v.MinSize })
 	switch {
@@ -162,7 +162,7 @@ func (l *diskLayout) singleFault(v volume, reason, hint fleet.Message) []volumeF
 func (l *diskLayout) allocate(v volume, d *layoutDisk) []volumeFault {
 	size, err := v.ResolveMaxSize(d.free)
 	if err != nil {
-		return l.singleFault(v, fleet.Messagef("its maxSize keeps %s free, and %s has less", formatSize(v.MaxSize), d), "write a maxSize that keeps less free")
+		return l.singleFault(v, fleet.Messagef("its maxSize keeps %s free, and %s has less", formatSize(v.MaxSize), d), "use a maxSize that reserves less")
 	}
 	if size == 0 || size >= d.free {
 		size, d.filledBy = d.free, &v
@@ -186,9 +186,9 @@ func (l *diskLayout) allocateWholeDisk(v volume, candidates, certain []*layoutDi
 	case d.system:
 		return l.singleFault(v, "it needs a whole disk, and its selector matches the system disk", singleDiskHint)
 	case d.usedBy != "":
-		return l.singleFault(v, fleet.Messagef("it needs a whole disk, and %s wants the same one", d.usedBy), singleDiskHint)
+		return l.singleFault(v, fleet.Messagef("it needs a whole disk, and %s selects the same one", d.usedBy), singleDiskHint)
 	case d.existing != nil && slices.Contains(d.existing.Signatures, "gpt"):
-		return l.singleFault(v, "it needs a blank disk, and its disk has a partition table", "select another disk, or wipe this one if its data can go")
+		return l.singleFault(v, "it needs a blank disk, and its disk has a partition table", "select another disk, or wipe this one if its data is not needed")
 	}
 	if len(certain) == 1 {
 		d.usedBy, d.free = v.name, 0
@@ -200,8 +200,8 @@ func (l *diskLayout) allocateWholeDisk(v volume, candidates, certain []*layoutDi
 func (l *diskLayout) noSpaceFaults(v volume, candidates []*layoutDisk) (faults []volumeFault) {
 	d := slices.MaxFunc(candidates, func(a, b *layoutDisk) int { return int(int64(a.capacity) - int64(b.capacity)) })
 	if d.capacity < v.MinSize {
-		reason := fleet.Messagef("it needs %s (minSize), and no disk that it may be on has more than %s", formatSize(v.MinSize), formatSize(d.capacity))
-		faults = l.singleFault(v, reason, "ask for less, or "+otherDiskHint)
+		reason := fleet.Messagef("it needs %s (minSize), and no matching disk has more than %s", formatSize(v.MinSize), formatSize(d.capacity))
+		faults = l.singleFault(v, reason, "lower minSize, or "+otherDiskHint)
 	}
 
 	fullDiskFaults := func(needsSize bool, format string) []volumeFault {
@@ -213,18 +213,18 @@ func (l *diskLayout) noSpaceFaults(v volume, candidates []*layoutDisk) (faults [
 	}
 	switch first := d.filledBy; {
 	case first != nil && first.MaxSize == 0 && first.RelativeMaxSize == 0:
-		return fullDiskFaults(true, "%s is made first and takes all room of %s because it has no maxSize")
+		return fullDiskFaults(true, "%s is created first and fills %s because it has no maxSize")
 	case first != nil && !first.NegativeMaxSize && first.MaxSize >= d.capacity:
-		return fullDiskFaults(true, "%s is made first and takes all room of %s, which is smaller than its maxSize")
+		return fullDiskFaults(true, "%s is created first and fills %s, which is smaller than its maxSize")
 	case first != nil && d.hasPartition(*first):
-		return fullDiskFaults(false, "%s was made without its maxSize and still has the room of %s")
+		return fullDiskFaults(false, "%s was created without its maxSize and still fills %s")
 	case len(faults) > 0:
 		return faults
 	case d.hasUnpartitionedData():
-		return l.singleFault(v, "its disk has a file system instead of partitions", "select another disk, or wipe this one if its data can go")
+		return l.singleFault(v, "its disk has a file system instead of partitions", "select another disk, or wipe this one if its data is not needed")
 	}
 	reason := fleet.Messagef("it needs %s (minSize), and the other volumes on %s leave less", formatSize(v.MinSize), d)
-	return l.singleFault(v, reason, "ask for less, give the other volumes a smaller maxSize, or select another disk")
+	return l.singleFault(v, reason, "lower minSize, lower the other volumes' maxSize, or select another disk")
 }
 
 func (d *layoutDisk) hasPartition(v volume) bool {
@@ -233,8 +233,8 @@ func (d *layoutDisk) hasPartition(v volume) bool {
 }
 
 const (
-	otherDiskHint  = "select a disk that the server has, or give the patch only to servers with such a disk"
-	singleDiskHint = `select one disk that nothing else uses, as in disk.wwid == "eui.…"; or leave out volumeType to get a partition`
+	otherDiskHint  = "select a disk that the server has, or limit the patch to servers with such a disk"
+	singleDiskHint = `select one disk that nothing else uses, as in disk.wwid == "eui.…"; or omit volumeType to get a partition`
 )
 
 // shrinkHint explains how to make a volume release space. Since Talos 1.12 a reset deletes its partition (talos
@@ -243,16 +243,16 @@ func (l *diskLayout) shrinkHint(v volume, needsSize bool) fleet.Message {
 	var steps []fleet.Message
 	switch {
 	case needsSize && v.Label == ephemeralLabel && v.selector == systemDiskSelector:
-		steps = append(steps, "give EPHEMERAL a size: talos-manager recipe apply ephemeral-disk --layer LAYER --set max_size=40GiB")
+		steps = append(steps, "limit EPHEMERAL's size: talos-manager recipe apply ephemeral-disk --layer LAYER --set max_size=40GiB")
 	case needsSize && v.partitionNumber > 0:
-		return "give each partition but the last a size"
+		return "set a size on each partition but the last"
 	case needsSize:
-		steps = append(steps, fleet.Messagef("give %s a maxSize that leaves room", v.name))
+		steps = append(steps, fleet.Messagef("set a maxSize on %s that leaves space", v.name))
 	}
 	switch {
 	case v.wave == block.WaveSystemDisk && v.Label != ephemeralLabel:
 	case fleet.IsNewerMinor("v1.12", l.talosVersion):
-		steps = append(steps, "before Talos 1.12 a partition keeps its size, so a node that has it must be installed again")
+		steps = append(steps, "before Talos 1.12 a partition keeps its size, so a node that has it must be reinstalled")
 	default:
 		steps = append(steps, "a node that has it must recreate it, which deletes its data: talos-manager server apply NAME, "+
 			fleet.Messagef("then talos-manager server reset NAME --volumes %s", v.Label))

@@ -19,7 +19,7 @@ import (
 // (kubelet_config.go of its controllers).
 const registersTaintsSince = "v1.14"
 
-const blockedUpdateNote fleet.Message = "Talos sets none of its labels and annotations then"
+const blockedUpdateNote fleet.Message = "Talos then sets none of its labels and annotations"
 
 // workerWarnings reports labels and taints that a worker may not set on itself.
 func (n *Node) workerWarnings(c config.Provider, talos string) (out []problem) {
@@ -30,8 +30,8 @@ func (n *Node) workerWarnings(c config.Provider, talos string) (out []problem) {
 	for _, label := range slices.Sorted(maps.Keys(node.Labels())) {
 		if !kubeletCanSetLabel(label) {
 			out = append(out, problem{
-				fleet.Messagef("a worker may not give itself the label %s: %s", label, blockedUpdateNote),
-				fleet.Messagef("leave it out, and have a rule set it: %s%s", labelRuleCommand(label), node.Labels()[label]),
+				fleet.Messagef("a worker cannot self-assign the label %s: %s", label, blockedUpdateNote),
+				fleet.Messagef("remove it and set it with a rule: %s%s", labelRuleCommand(label), node.Labels()[label]),
 			})
 		}
 	}
@@ -51,8 +51,8 @@ func (n *Node) taintWarnings(c config.Provider, talos string) (out []problem) {
 	for _, key := range slices.Sorted(maps.Keys(wanted)) {
 		if current[key] != wanted[key] {
 			out = append(out, problem{
-				fleet.Messagef("%s may not give itself the taint %s: it is never set, and %s", subject, key, blockedUpdateNote),
-				fleet.Messagef("leave it out, and have a rule set it: talos-manager rule create --match NAME --taint %s", formatTaint(key, wanted[key])),
+				fleet.Messagef("%s cannot self-assign the taint %s: it is never set, and %s", subject, key, blockedUpdateNote),
+				fleet.Messagef("remove it and set it with a rule: talos-manager rule create --match NAME --taint %s", formatTaint(key, wanted[key])),
 			})
 		}
 	}
@@ -62,7 +62,7 @@ func (n *Node) taintWarnings(c config.Provider, talos string) (out []problem) {
 	for _, key := range slices.Sorted(maps.Keys(current)) {
 		if _, isWanted := wanted[key]; !isWanted {
 			out = append(out, problem{
-				fleet.Messagef("%s may not take its taint %s away: it stays, and %s", subject, key, blockedUpdateNote),
+				fleet.Messagef("%s cannot remove its own taint %s: it stays, and %s", subject, key, blockedUpdateNote),
 				fleet.Messagef("remove it after the apply: kubectl taint node NAME %s-", key),
 			})
 		}
@@ -70,8 +70,8 @@ func (n *Node) taintWarnings(c config.Provider, talos string) (out []problem) {
 	for _, key := range slices.Sorted(maps.Keys(registered)) {
 		if _, covered := wanted[key]; !covered && n.Observed != nil && !slices.Contains(n.Observed.JoinTaints, key) {
 			out = append(out, problem{
-				fleet.Messagef("the kubelet sets the taint %s only when it registers, and this worker has joined already", key),
-				fleet.Messagef("have a rule set it: talos-manager rule create --match NAME --taint %s", formatTaint(key, registered[key])),
+				fleet.Messagef("the kubelet sets the taint %s only when it registers, and this worker has already joined", key),
+				fleet.Messagef("set it with a rule: talos-manager rule create --match NAME --taint %s", formatTaint(key, registered[key])),
 			})
 		}
 	}

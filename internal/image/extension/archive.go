@@ -20,7 +20,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-const packHint = "pack the extension's folder: tar czf NAME.tar.gz NAME"
+const packHint = "pack the extension's directory: tar czf NAME.tar.gz NAME"
 
 // WriteArchive writes the manifest and the root file systems as a tar.gz for LintArchive.
 func (e *Extension) WriteArchive(to io.Writer) error {
@@ -68,8 +68,8 @@ func LintArchive(archive io.Reader, dir string) (*Extension, Problems, error) {
 	problems, err := e.lint(targetVersions{}, LintOptions{})
 	if u.guessModes {
 		problems = append(problems, Problem{
-			Warning: true, Text: "the zip file has no permissions and no symbolic links, so programs and scripts get mode 0755 and other files 0644",
-			Hint: "to keep them, pack the folder with tar",
+			Warning: true, Text: "zip files store no permissions or symbolic links, so binaries and scripts get mode 0755 and other files 0644",
+			Hint: "to keep them, pack the directory with tar",
 		})
 	}
 	return e, problems, err
@@ -85,11 +85,11 @@ func explainUnpackError(err error) error {
 	case !isSystem:
 		return fleet.Errorf(fleet.Invalid, "the archive is damaged or incomplete: %w", err).WithHint(packHint)
 	case errno == syscall.EEXIST:
-		return fleet.Errorf(fleet.Invalid, "unpack the archive: %w", err).WithHint("the manager's disk ignores case; rename files that differ only in case")
+		return fleet.Errorf(fleet.Invalid, "unpack the archive: %w", err).WithHint("the manager's disk is case-insensitive; rename files that differ only in case")
 	case errno == syscall.ENAMETOOLONG, errno == syscall.EINVAL, errno == syscall.ENOENT:
 		return fleet.Errorf(fleet.Invalid, "unpack the archive: %w", err).WithHint("check the name of that file, or the target of that link")
 	}
-	return fleet.Errorf(fleet.Unavailable, "unpack the archive: %w", err).WithHint("check the free space and the permissions of the manager's data folder")
+	return fleet.Errorf(fleet.Unavailable, "unpack the archive: %w", err).WithHint("check the free space and the permissions of the manager's data directory")
 }
 
 // readArchive recognizes the format by its first bytes.
@@ -198,8 +198,8 @@ type directoryReader struct {
 
 func (d *directoryReader) ReadAt(p []byte, offset int64) (int, error) {
 	if d.remaining -= int64(len(p)); d.remaining < 0 {
-		return 0, fleet.Errorf(fleet.Invalid, "the zip file's list of files has more than %d MiB", maxZipDirectory>>20).
-			WithHint("pack only %s and the rootfs folders", ManifestFile)
+		return 0, fleet.Errorf(fleet.Invalid, "the zip file's index exceeds %d MiB", maxZipDirectory>>20).
+			WithHint("pack only %s and the rootfs directories", ManifestFile)
 	}
 	return d.r.ReadAt(p, offset)
 }
@@ -228,7 +228,7 @@ func hasUnixMode(f *zip.File) bool {
 func (u *unpacker) addZipMember(f *zip.File) error {
 	const encryptedFlag = 1
 	if f.Flags&encryptedFlag != 0 {
-		return fleet.Errorf(fleet.Invalid, "the zip file has a password").WithHint(packHint)
+		return fleet.Errorf(fleet.Invalid, "the zip file is password-protected").WithHint(packHint)
 	}
 	e := entry{name: f.Name, mode: f.Mode(), size: int64(f.UncompressedSize64)}
 	if !hasUnixMode(f) {
@@ -254,8 +254,8 @@ func (u *unpacker) addZipMember(f *zip.File) error {
 	return u.add(e)
 }
 
-var errArchiveTooLarge = fleet.Errorf(fleet.Invalid, "the archive has more than %d GiB", MaxArchiveSize>>30).
-	WithHint("pack only %s and the rootfs folders", ManifestFile)
+var errArchiveTooLarge = fleet.Errorf(fleet.Invalid, "the archive exceeds %d GiB", MaxArchiveSize>>30).
+	WithHint("pack only %s and the rootfs directories", ManifestFile)
 
 // limitedReader counts bytes, and fails beyond MaxArchiveSize.
 type limitedReader struct {
@@ -277,7 +277,7 @@ type uploadReader struct{ r io.Reader }
 func (u uploadReader) Read(p []byte) (int, error) {
 	n, err := u.r.Read(p)
 	if err != nil && err != io.EOF {
-		err = fleet.Errorf(fleet.Invalid, "the upload was interrupted: %v", err).WithHint("nothing was kept; try again")
+		err = fleet.Errorf(fleet.Invalid, "the upload was interrupted: %v", err).WithHint("nothing was saved; try again")
 	}
 	return n, err
 }

@@ -49,8 +49,8 @@ func (e *Extension) Build(architectures ...string) (*Images, error) {
 	architectures = slices.Compact(slices.Sorted(slices.Values(architectures)))
 	for _, arch := range architectures {
 		if !slices.Contains(e.Architectures, arch) {
-			return nil, fleet.Errorf(fleet.Invalid, "extension %s has no programs for %s, only for %s", m.Name, arch, strings.Join(e.Architectures, " and ")).
-				WithHint("put them into rootfs-%s", arch)
+			return nil, fleet.Errorf(fleet.Invalid, "extension %s has no binaries for %s, only for %s", m.Name, arch, strings.Join(e.Architectures, " and ")).
+				WithHint("add them to rootfs-%s", arch)
 		}
 		image, err := e.buildImage(arch)
 		if err != nil {

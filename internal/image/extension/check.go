@@ -24,13 +24,13 @@ func (e *Extension) checkPaths(talos targetVersions, o LintOptions) Problems {
 			if _, reported := findKernelFolder(f.path); reported && !o.ForImager {
 				continue
 			}
-			p := Problem{File: r.name + f.path, Text: "an extension may not have a file here", Hint: "put it below /usr/local"}
+			p := Problem{File: r.name + f.path, Text: "extensions cannot have files at this path", Hint: "move it under /usr/local"}
 			for _, m := range pathChanges() {
 				switch {
 				case m.oldPath != "" && isWithin(f.path, m.oldPath):
-					p.Hint = "since Talos v" + m.since + " it is " + m.path + strings.TrimPrefix(f.path, m.oldPath)
+					p.Hint = "since Talos v" + m.since + " the path is " + m.path + strings.TrimPrefix(f.path, m.oldPath)
 				case isWithin(f.path, m.path) && m.oldPath != "":
-					p.Hint = "before Talos v" + m.since + " it is " + m.oldPath + strings.TrimPrefix(f.path, m.path)
+					p.Hint = "before Talos v" + m.since + " the path is " + m.oldPath + strings.TrimPrefix(f.path, m.path)
 				}
 			}
 			problems = append(problems, p)
@@ -46,7 +46,7 @@ func (e *Extension) checkOverlays() Problems {
 	for _, r := range e.roots {
 		for _, f := range r.files {
 			if below, ok := shared[f.path]; ok && below.mode.IsDir() && !f.mode.IsDir() {
-				problems = append(problems, Problem{File: r.name + f.path, Text: "it cannot replace the folder " + below.relativePath(), Hint: "remove one of them"})
+				problems = append(problems, Problem{File: r.name + f.path, Text: "cannot replace the directory " + below.relativePath(), Hint: "remove one of them"})
 			}
 		}
 	}
@@ -79,12 +79,12 @@ func (e *Extension) checkServicesForArch(arch string, talos targetVersions) Prob
 			continue
 		}
 		if path.Ext(filePath) != ".yaml" {
-			problems = append(problems, Problem{Warning: true, File: f.relativePath(), Text: "Talos looks only at files that end in .yaml", Hint: "call it " + strings.TrimSuffix(path.Base(filePath), path.Ext(filePath)) + ".yaml"})
+			problems = append(problems, Problem{Warning: true, File: f.relativePath(), Text: "Talos reads only files that end in .yaml", Hint: "rename it to " + strings.TrimSuffix(path.Base(filePath), path.Ext(filePath)) + ".yaml"})
 			continue
 		}
 		resolved, resolvedPath := resolvePath(tree, "/", filePath) // resolve links as on Talos, not on this machine
 		if resolved == nil || !resolved.mode.IsRegular() {
-			problems = append(problems, Problem{File: f.relativePath(), Text: "the symbolic link leads to " + resolvedPath + ", where the extension has no file", Hint: "put the file itself here"})
+			problems = append(problems, Problem{File: f.relativePath(), Text: "the symbolic link points to " + resolvedPath + ", which is not in the extension", Hint: "replace the link with the file"})
 			continue
 		}
 		text, err := e.readYAML(resolved.relativePath())
@@ -95,7 +95,7 @@ func (e *Extension) checkServicesForArch(arch string, talos targetVersions) Prob
 		s, found := parseService(f.relativePath(), text, talos)
 		problems = append(problems, found...)
 		if other := names[s.Name]; other != "" && s.Name != "" {
-			problems = append(problems, Problem{File: f.relativePath(), Field: "name", Text: fmt.Sprintf("%s is called %q too, and Talos takes only the first", other, s.Name), Hint: "give one of them another name"})
+			problems = append(problems, Problem{File: f.relativePath(), Field: "name", Text: fmt.Sprintf("%s is also named %q, and Talos uses only the first", other, s.Name), Hint: "rename one of them"})
 		}
 		names[s.Name] = f.relativePath()
 		if !slices.ContainsFunc(e.Services, func(existing Service) bool { return existing.File == s.File }) {
@@ -115,13 +115,13 @@ func (e *Extension) checkProgram(s Service, tree map[string]rootedFile, arch str
 	if s.RunnerMode == services.RunnerModeHost {
 		containerRoot = "/"
 	} else if f, ok := tree[containerRoot]; !ok || !f.mode.IsDir() {
-		p := Problem{File: s.File, Field: "name", Text: "there is no folder " + containerRoot, Hint: fmt.Sprintf("the container's root file system goes into rootfs%s", containerRoot)}
+		p := Problem{File: s.File, Field: "name", Text: "missing directory " + containerRoot, Hint: fmt.Sprintf("the container's root file system goes into rootfs%s", containerRoot)}
 		return Problems{p}
 	}
 
 	program := s.Container.Entrypoint
 	if !strings.Contains(program, "/") {
-		return Problems{{Warning: true, File: s.File, Field: "container.entrypoint", Text: fmt.Sprintf("%q is looked for in PATH, which the container has not unless its environment sets it", program), Hint: "write ./" + program}}
+		return Problems{{Warning: true, File: s.File, Field: "container.entrypoint", Text: fmt.Sprintf("%q is looked up in PATH, which is unset unless the container's environment sets it", program), Hint: "use ./" + program}}
 	}
 	entrypoint := path.Join("/", program)
 	f, resolvedPath := resolvePath(tree, containerRoot, entrypoint)
@@ -129,13 +129,13 @@ func (e *Extension) checkProgram(s Service, tree map[string]rootedFile, arch str
 	case isMounted(s, resolvedPath):
 		return nil // the host provides it
 	case f == nil && (containerRoot != "/" || isWithin(resolvedPath, "/usr/local")):
-		return Problems{{File: s.File, Field: "container.entrypoint", Text: fmt.Sprintf("there is no %s in the %s", resolvedPath, describeSearchRoot(s, arch, e)), Hint: "put the program at rootfs" + path.Join(containerRoot, resolvedPath)}}
+		return Problems{{File: s.File, Field: "container.entrypoint", Text: fmt.Sprintf("%s not found in the %s", resolvedPath, describeSearchRoot(s, arch, e)), Hint: "put the binary at rootfs" + path.Join(containerRoot, resolvedPath)}}
 	case f == nil:
 		return nil
 	case f.mode.IsDir():
-		return Problems{{File: f.relativePath(), Text: "the service should run it, but it is a folder"}}
+		return Problems{{File: f.relativePath(), Text: "the service's entrypoint is a directory"}}
 	case f.mode.Perm()&0o111 == 0:
-		return Problems{{File: f.relativePath(), Text: "the service should run it, but it is not executable", Hint: "chmod +x " + f.relativePath()}}
+		return Problems{{File: f.relativePath(), Text: "the service's entrypoint is not executable", Hint: "chmod +x " + f.relativePath()}}
 	}
 
 	return e.checkRunnable(s, tree, containerRoot, *f, arch)
@@ -158,7 +158,7 @@ func (e *Extension) checkRunnable(s Service, tree map[string]rootedFile, contain
 	interpreter := ""
 	switch {
 	case f.elf != nil && f.elf.arch != arch:
-		return Problems{{File: f.relativePath(), Text: fmt.Sprintf("it is a program for %s, not for %s", f.elf.arch, arch), Hint: "put the program of each architecture into rootfs-amd64 and rootfs-arm64"}}
+		return Problems{{File: f.relativePath(), Text: fmt.Sprintf("the binary is built for %s, not %s", f.elf.arch, arch), Hint: "put each architecture's binary in rootfs-amd64 or rootfs-arm64"}}
 	case f.elf != nil:
 		interpreter = f.elf.loader
 	default:
@@ -167,7 +167,7 @@ func (e *Extension) checkRunnable(s Service, tree map[string]rootedFile, contain
 			return Problems{{File: f.relativePath(), Text: err.Error()}}
 		}
 		if interpreter = script; interpreter == "" {
-			return Problems{{File: f.relativePath(), Text: "it is neither a program for Linux nor a script that begins with #!, so it cannot be run"}}
+			return Problems{{File: f.relativePath(), Text: "cannot be run: not a Linux binary or a script that begins with #!"}}
 		}
 	}
 	if interpreter == "" || s.RunnerMode == services.RunnerModeHost {
@@ -176,7 +176,7 @@ func (e *Extension) checkRunnable(s Service, tree map[string]rootedFile, contain
 	if found, resolvedPath := resolvePath(tree, containerRoot, interpreter); found != nil || isMounted(s, resolvedPath) {
 		return nil
 	}
-	return Problems{{File: f.relativePath(), Text: fmt.Sprintf("it needs %s, which is not in the container's root file system", interpreter), Hint: "link it statically, put what it needs there, or mount it from the host"}}
+	return Problems{{File: f.relativePath(), Text: fmt.Sprintf("requires %s, which is not in the container's root file system", interpreter), Hint: "link it statically, add the dependency, or mount it from the host"}}
 }
 
 // resolvePath looks up a path inside a container, following symbolic links relative to the container's root as the kernel does.

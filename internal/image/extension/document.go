@@ -35,17 +35,17 @@ func (d *document) parse(text []byte) *yaml.Node {
 			d.addProblem(Problem{Line: limit.Line, Text: limit.Reason, Hint: limit.Hint})
 			return nil
 		case root == nil && err != nil:
-			d.addProblem(Problem{Line: errorLine(err), Text: "this is not YAML: " + err.Error(), Hint: "indent with spaces, and quote texts with special characters"})
+			d.addProblem(Problem{Line: errorLine(err), Text: "invalid YAML: " + err.Error(), Hint: "indent with spaces, and quote strings with special characters"})
 			return nil
 		case root == nil:
 			root = doc.Content[0]
 		case err == nil && !yamlnode.IsNull(root):
-			d.addProblem(Problem{Line: doc.Line, Text: "Talos reads only the first document of the file", Hint: "write one file for each service, without ---"})
+			d.addProblem(Problem{Line: doc.Line, Text: "Talos reads only the first document of the file", Hint: "use one file per service, without ---"})
 			return root
 		}
 	}
 	if root == nil || yamlnode.IsNull(root) {
-		d.addProblem(Problem{Line: 1, Text: "there is nothing in it"})
+		d.addProblem(Problem{Line: 1, Text: "the file is empty"})
 		return nil
 	}
 	return root
@@ -80,7 +80,7 @@ func (d *document) addWarning(n *yaml.Node, fieldPath, hint, format string, args
 // are present, or nil if n is not a mapping.
 func (d *document) checkMapping(n *yaml.Node, fieldPath string, known ...field) map[string]*yaml.Node {
 	if n = yamlnode.Resolve(n); n.Kind != yaml.MappingNode {
-		d.addError(n, fieldPath, "write fields below it, one a line: "+known[0].name+": …", "%s is not a mapping of fields", describeValue(n))
+		d.addError(n, fieldPath, "add fields under it, one per line: "+known[0].name+": …", "%s is not a mapping", describeValue(n))
 		return nil
 	}
 	fields := map[string]*yaml.Node{}
@@ -91,7 +91,7 @@ func (d *document) checkMapping(n *yaml.Node, fieldPath string, known ...field) 
 			continue
 		}
 		if fields[key.Value] != nil {
-			d.addError(key, fleet.JoinFieldPath(fieldPath, key.Value), "keep one of the two", "it is there twice; Talos refuses the whole file for that")
+			d.addError(key, fleet.JoinFieldPath(fieldPath, key.Value), "remove one of them", "duplicate field; Talos rejects the whole file")
 			continue
 		}
 		fields[key.Value] = value
@@ -105,7 +105,7 @@ func (d *document) mergeFields(fields map[string]*yaml.Node, from *yaml.Node, fi
 	from = yamlnode.Resolve(from)
 	if d.mergeCount++; d.mergeCount > 20 { // a mapping may contain itself
 		if d.mergeCount == 21 {
-			d.addError(from, fieldPath, "write the fields themselves", "there are too many << in the file")
+			d.addError(from, fieldPath, "list the fields explicitly", "too many merge keys (<<) in the file")
 		}
 		return
 	}
@@ -133,24 +133,24 @@ func (d *document) checkField(key, value *yaml.Node, fieldPath string, known []f
 		}
 		names = append(names, f.name)
 	}
-	hint := "the fields here are " + strings.Join(names, ", ")
+	hint := "valid fields are " + strings.Join(names, ", ")
 	if similar := fleet.SimilarWords(key.Value, names); len(similar) > 0 {
-		hint = "write " + similar[0]
+		hint = "use " + similar[0]
 	}
-	d.addError(key, fleet.JoinFieldPath(fieldPath, key.Value), hint, "there is no such field, so Talos ignores it")
+	d.addError(key, fleet.JoinFieldPath(fieldPath, key.Value), hint, "unknown field, which Talos ignores")
 }
 
 // listCheck returns a check that applies check to each item of a list.
 func (d *document) listCheck(check func(n *yaml.Node, fieldPath string)) func(n *yaml.Node, fieldPath string) {
 	return func(n *yaml.Node, fieldPath string) {
 		if n = yamlnode.Resolve(n); n.Kind != yaml.SequenceNode {
-			d.addError(n, fieldPath, "begin each item in a line of its own with a dash: - …", "%s is not a list", describeValue(n))
+			d.addError(n, fieldPath, "start each item on its own line with a dash: - …", "%s is not a list", describeValue(n))
 			return
 		}
 		for i, item := range n.Content {
 			fieldPath := fmt.Sprintf("%s[%d]", fieldPath, i)
 			if yamlnode.IsNull(item) {
-				d.addError(item, fieldPath, "write something after the dash, or remove it", "the item is empty, so Talos leaves it out")
+				d.addError(item, fieldPath, "add a value after the dash, or remove it", "the item is empty, so Talos ignores it")
 				continue
 			}
 			check(item, fieldPath)
@@ -162,7 +162,7 @@ func (d *document) listCheck(check func(n *yaml.Node, fieldPath string)) func(n 
 func (d *document) stringCheck(check func(n *yaml.Node, fieldPath, text string)) func(n *yaml.Node, fieldPath string) {
 	return func(n *yaml.Node, fieldPath string) {
 		if n = yamlnode.Resolve(n); n.Kind != yaml.ScalarNode {
-			d.addError(n, fieldPath, "write one value on the line, in quotes if it has special characters", "%s is not a text", describeValue(n))
+			d.addError(n, fieldPath, "use a single value, quoted if it has special characters", "%s is not a string", describeValue(n))
 			return
 		}
 		check(n, fieldPath, n.Value)
@@ -174,14 +174,14 @@ func acceptAnyString(*yaml.Node, string, string) {}
 func (d *document) checkBool(n *yaml.Node, fieldPath string) {
 	var on bool
 	if n = yamlnode.Resolve(n); n.Decode(&on) != nil {
-		d.addError(n, fieldPath, "write true or false", "%s is neither true nor false", describeValue(n))
+		d.addError(n, fieldPath, "use true or false", "%s is neither true nor false", describeValue(n))
 	}
 }
 
 func (d *document) checkAbsolutePath(n *yaml.Node, fieldPath string) {
 	d.stringCheck(func(n *yaml.Node, fieldPath, text string) {
 		if !strings.HasPrefix(text, "/") {
-			d.addError(n, fieldPath, "begin it with a slash: "+strconv.Quote("/"+strings.TrimPrefix(text, "./")), "%q is not an absolute path", text)
+			d.addError(n, fieldPath, "start it with a slash: "+strconv.Quote("/"+strings.TrimPrefix(text, "./")), "%q is not an absolute path", text)
 		}
 	})(n, fieldPath)
 }
@@ -194,13 +194,13 @@ func (d *document) enumCheck(words ...string) func(n *yaml.Node, fieldPath strin
 				return
 			}
 		}
-		hint := "write one of these"
+		hint := "use one of these"
 		if similar := fleet.SimilarWords(text, words); len(similar) > 0 {
-			hint = "write " + similar[0]
+			hint = "use " + similar[0]
 		} else if len(words) == 1 {
-			hint = "write " + words[0]
+			hint = "use " + words[0]
 		}
-		d.addError(n, fieldPath, hint, "%q is none of %s", text, strings.Join(words, ", "))
+		d.addError(n, fieldPath, hint, "%q is not one of %s", text, strings.Join(words, ", "))
 	})
 }
 
@@ -209,9 +209,9 @@ func (d *document) requireField(mapping *yaml.Node, fields map[string]*yaml.Node
 	switch n := fields[name]; {
 	case fields == nil: // not a mapping; already reported
 	case n == nil:
-		d.addError(mapping, fleet.JoinFieldPath(fieldPath, name), hint, "it is missing")
+		d.addError(mapping, fleet.JoinFieldPath(fieldPath, name), hint, "missing required field")
 	case yamlnode.IsNull(n), n.Kind == yaml.ScalarNode && n.Value == "":
-		d.addError(n, fleet.JoinFieldPath(fieldPath, name), hint, "there is nothing in it")
+		d.addError(n, fleet.JoinFieldPath(fieldPath, name), hint, "must not be empty")
 	}
 }
 

@@ -59,7 +59,7 @@ restart: always
 // Init creates a new extension in dir, which must be empty or not exist. It returns the names of the files it wrote.
 func Init(dir string, t Template) ([]string, error) {
 	if !serviceNamePattern.MatchString(t.Name) || !extensionNamePattern.MatchString(t.Name) {
-		return nil, fleet.Errorf(fleet.Invalid, "%q cannot be the name of an extension", t.Name).WithHint("use a-z and 0-9, with - between them: hello-world")
+		return nil, fleet.Errorf(fleet.Invalid, "%q is not a valid extension name", t.Name).WithHint("use a-z and 0-9, with - between them: hello-world")
 	}
 	existing, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -67,7 +67,7 @@ func Init(dir string, t Template) ([]string, error) {
 	}
 
 	if len(existing) > 0 {
-		return nil, fleet.Errorf(fleet.Conflict, "folder %s has %s in it", dir, existing[0].Name()).WithHint("choose another with --dir, or remove what is there")
+		return nil, fleet.Errorf(fleet.Conflict, "directory %s already contains %s", dir, existing[0].Name()).WithHint("choose another with --dir, or empty it")
 	}
 	t.Version, t.Author, t.Talos = cmp.Or(t.Version, "v1.0.0"), cmp.Or(t.Author, "unknown"), cmp.Or(t.Talos, ">= v1.6.0")
 	t.Description = cmp.Or(t.Description, "This system extension runs "+t.Name+" as a service of Talos.")
@@ -122,18 +122,18 @@ func programDestinations(t Template) (map[string]string, error) {
 	for _, from := range t.Programs {
 		binary, err := readELF(from)
 		if err != nil {
-			return nil, fleet.Errorf(fleet.NotFound, "program: %w", err)
+			return nil, fleet.Errorf(fleet.NotFound, "binary: %w", err)
 		}
 		name := "rootfs"
 		if len(t.Programs) > 1 {
 			if binary == nil || !slices.Contains(Architectures(), binary.arch) {
-				return nil, fleet.Errorf(fleet.Invalid, "%s is not a Linux program for amd64 or arm64", from).WithHint("give one program for each architecture, or a script alone")
+				return nil, fleet.Errorf(fleet.Invalid, "%s is not a Linux binary for amd64 or arm64", from).WithHint("pass one binary per architecture, or a single script")
 			}
 			name += "-" + binary.arch
 		}
 		name += ContainerDir + "/" + t.Name + "/" + t.Name
 		if destinations[name] != "" {
-			return nil, fleet.Errorf(fleet.Invalid, "%s and %s are both for %s", destinations[name], from, binary.arch).WithHint("give one program for each architecture")
+			return nil, fleet.Errorf(fleet.Invalid, "%s and %s are both for %s", destinations[name], from, binary.arch).WithHint("pass one binary per architecture")
 		}
 		destinations[name] = from
 	}

@@ -34,10 +34,10 @@ func (e *Extension) checkInstallable() Problems {
 	name := Problem{File: ManifestFile, Field: "metadata.name", Hint: "choose another name"}
 	switch n := e.Manifest.Metadata.Name; {
 	case n == "schematic", n == "modules.dep":
-		name.Text = fmt.Sprintf("the image factory adds an extension called %q itself", n)
+		name.Text = fmt.Sprintf("the name %q is reserved by the Image Factory", n)
 		problems = append(problems, name)
 	case len(n) > maxNameLength:
-		name.Text = fmt.Sprintf("it has more than %d characters", maxNameLength)
+		name.Text = fmt.Sprintf("longer than %d characters", maxNameLength)
 		problems = append(problems, name)
 	}
 
@@ -59,7 +59,7 @@ func (e *Extension) InstallProblems() Problems {
 	problems := e.checkInstallable()
 	for i, p := range problems {
 		if !strings.HasSuffix(p.File, modulesFolder) {
-			problems[i].Warning, problems[i].Text = true, "extension install refuses this: "+p.Text
+			problems[i].Warning, problems[i].Text = true, "extension install rejects this: "+p.Text
 		}
 	}
 	return problems

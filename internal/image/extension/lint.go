@@ -71,8 +71,8 @@ func Lint(dir string, o LintOptions) (*Extension, Problems, error) {
 	}
 
 	if info, err := os.Stat(dir); err != nil || !info.IsDir() {
-		return nil, nil, fleet.Errorf(fleet.NotFound, "extension %s: there is no such folder", dir).
-			WithHint("make one with: talos-manager extension init NAME")
+		return nil, nil, fleet.Errorf(fleet.NotFound, "extension %s: no such directory", dir).
+			WithHint("create one with: talos-manager extension init NAME")
 	}
 	e := &Extension{dir: dir}
 	problems, err := e.lint(talos, o)
@@ -90,7 +90,7 @@ func (e *Extension) lint(talos targetVersions, o LintOptions) (Problems, error) 
 	}
 
 	if len(e.roots) == 0 {
-		problems = append(problems, Problem{File: "rootfs", Text: "there is no such folder", Hint: "make it; the files of the extension go below it"})
+		problems = append(problems, Problem{File: "rootfs", Text: "no such directory", Hint: "create it, and put the extension's files in it"})
 	}
 	e.Architectures = e.supportedArchitectures()
 	if !o.ForImager {
@@ -109,7 +109,7 @@ func (e *Extension) lint(talos targetVersions, o LintOptions) (Problems, error) 
 func (e *Extension) readManifest(talos *targetVersions) Problems {
 	text, err := e.readYAML(ManifestFile)
 	if errors.Is(err, fs.ErrNotExist) {
-		return Problems{{File: ManifestFile, Text: "there is no such file", Hint: "talos-manager extension init NAME writes one"}}
+		return Problems{{File: ManifestFile, Text: "no such file", Hint: "talos-manager extension init NAME creates one"}}
 	}
 	if err != nil {
 		return Problems{{File: ManifestFile, Text: err.Error()}}
@@ -125,14 +125,14 @@ func (e *Extension) readManifest(talos *targetVersions) Problems {
 	problem := Problem{File: ManifestFile, Field: "metadata.compatibility.talos.version"}
 	switch v := talos.oldest; {
 	case talos.explicit && !v.Release().In(supported):
-		problem.Text = fmt.Sprintf("%q leaves out Talos %s", m.Metadata.Compatibility.Talos.Version, v)
-		problem.Hint = fmt.Sprintf("write \">= v%d.%d.0\" if it works there", v.Major, v.Minor)
+		problem.Text = fmt.Sprintf("%q excludes Talos %s", m.Metadata.Compatibility.Talos.Version, v)
+		problem.Hint = fmt.Sprintf("use \">= v%d.%d.0\" if it works there", v.Major, v.Minor)
 		d.problems = append(d.problems, problem)
 	case !talos.explicit:
 		talos.oldest = oldestMinorInRange(supported)
 		if talos.oldest.IsZero() {
-			problem.Warning, problem.Text = true, fmt.Sprintf("%q leaves out every Talos from v1.6.0 to v1.14.0", m.Metadata.Compatibility.Talos.Version)
-			problem.Hint = `write it like ">= v1.9.0"`
+			problem.Warning, problem.Text = true, fmt.Sprintf("%q excludes all Talos versions from v1.6.0 to v1.14.0", m.Metadata.Compatibility.Talos.Version)
+			problem.Hint = `use a range like ">= v1.9.0"`
 			d.problems = append(d.problems, problem)
 		}
 	}
@@ -145,7 +145,7 @@ func (e *Extension) readYAML(name string) ([]byte, error) {
 	const limit = 1 << 20
 	file := filepath.Join(e.dir, name)
 	if info, err := os.Stat(file); err == nil && (!info.Mode().IsRegular() || info.Size() > limit) {
-		return nil, errors.New("it must be a file of at most 1 MiB")
+		return nil, errors.New("must be a file of at most 1 MiB")
 	}
 	return os.ReadFile(file)
 }
@@ -188,7 +188,7 @@ func (e *Extension) runTalosValidation(talos targetVersions) Problems {
 			continue
 		}
 		if err := extensions.New(filepath.Join(e.dir, r.name), filepath.Base(e.dir), e.Manifest).Validate(options...); err != nil {
-			problems = append(problems, Problem{File: r.name, Text: "Talos refuses it: " + err.Error()})
+			problems = append(problems, Problem{File: r.name, Text: "Talos rejects it: " + err.Error()})
 		}
 	}
 	return problems

@@ -28,8 +28,8 @@ func parseManifest(text []byte) (extensions.Manifest, *document) {
 		return m, d
 	}
 	fields := d.checkMapping(root, "", field{"version", d.enumCheck("v1alpha1")}, field{"metadata", d.checkMetadata})
-	d.requireField(root, fields, "", "version", "write version: v1alpha1")
-	d.requireField(root, fields, "", "metadata", "write metadata: and below it name, version, author, description and compatibility")
+	d.requireField(root, fields, "", "version", "set version: v1alpha1")
+	d.requireField(root, fields, "", "metadata", "add metadata with name, version, author, description and compatibility")
 	if err := root.Decode(&m); err != nil && d.problems.Err() == nil {
 		d.addProblem(Problem{Line: errorLine(err), Text: strings.TrimSpace(err.Error())})
 	}
@@ -46,11 +46,11 @@ func (d *document) checkMetadata(n *yaml.Node, fieldPath string) {
 		field{"compatibility", d.checkCompatibility},
 		field{"extraInfo", d.stringCheck(acceptAnyString)},
 	)
-	d.requireField(n, fields, fieldPath, "name", "write name: NAME, which talosctl get extensions will show")
-	d.requireField(n, fields, fieldPath, "version", "write version: v1.0.0")
+	d.requireField(n, fields, fieldPath, "name", "set name: NAME, which talosctl get extensions shows")
+	d.requireField(n, fields, fieldPath, "version", "set version: v1.0.0")
 	for _, name := range []string{"author", "description"} {
 		if fields != nil && (fields[name] == nil || yamlnode.IsNull(fields[name])) {
-			d.addWarning(n, fleet.JoinFieldPath(fieldPath, name), "write "+name+": …", "it is missing; people see it in talosctl get extensions -o yaml")
+			d.addWarning(n, fleet.JoinFieldPath(fieldPath, name), "set "+name+": …", "missing; it is shown in talosctl get extensions -o yaml")
 		}
 	}
 }
@@ -63,14 +63,14 @@ var (
 // checkExtensionName checks that the name is a valid image name, because the image is named after it.
 func (d *document) checkExtensionName(n *yaml.Node, fieldPath, text string) {
 	if text != "" && !extensionNamePattern.MatchString(text) {
-		d.addError(n, fieldPath, "use a-z and 0-9, and - between them", "%q cannot be the name of an image", text)
+		d.addError(n, fieldPath, "use a-z and 0-9, and - between them", "%q is not a valid image name", text)
 	}
 }
 
 // checkExtensionVersion checks that the version is a valid image tag, because the image is tagged with it.
 func (d *document) checkExtensionVersion(n *yaml.Node, fieldPath, text string) {
 	if text != "" && !tagPattern.MatchString(text) {
-		d.addError(n, fieldPath, "write it like v1.0.0", "%q cannot be the tag of an image", text)
+		d.addError(n, fieldPath, "use a version like v1.0.0", "%q is not a valid image tag", text)
 	}
 }
 
@@ -78,7 +78,7 @@ func (d *document) checkCompatibility(n *yaml.Node, fieldPath string) {
 	d.checkMapping(n, fieldPath, field{"talos", func(n *yaml.Node, fieldPath string) {
 		d.checkMapping(n, fieldPath, field{"version", d.stringCheck(func(n *yaml.Node, fieldPath, text string) {
 			if _, err := fleet.ParseVersionRange(text); err != nil && text != "" {
-				d.addError(n, fieldPath, `write it like ">= v1.9.0" or ">= v1.9.0 < v1.14.0"`, "%q is not a range of versions", text)
+				d.addError(n, fieldPath, `use a range like ">= v1.9.0" or ">= v1.9.0 < v1.14.0"`, "%q is not a version range", text)
 			}
 		})})
 	}})

@@ -28,8 +28,8 @@ func (d *document) checkMount(n *yaml.Node, fieldPath string) {
 	if fields == nil {
 		return
 	}
-	d.requireField(n, fields, fieldPath, "destination", "write its path in the container: destination: /PATH")
-	d.requireField(n, fields, fieldPath, "source", "write a path on the host: source: /var/lib/NAME; for a tmpfs, /run")
+	d.requireField(n, fields, fieldPath, "destination", "set the container path: destination: /PATH")
+	d.requireField(n, fields, fieldPath, "source", "set a host path: source: /var/lib/NAME; for a tmpfs, /run")
 	d.checkMountSource(fields["source"], fieldPath)
 	d.checkBindOption(n, fields, fieldPath)
 	destination := fields["destination"]
@@ -37,7 +37,7 @@ func (d *document) checkMount(n *yaml.Node, fieldPath string) {
 		return
 	}
 	if dir := yamlnode.Resolve(destination).Value; dir != "" && strings.Trim(dir, "/") == "" {
-		d.addError(destination, fleet.JoinFieldPath(fieldPath, "destination"), "mount it below a folder", "it would hide the container's whole root file system")
+		d.addError(destination, fleet.JoinFieldPath(fieldPath, "destination"), "mount it in a subdirectory", "it would hide the container's whole root file system")
 	}
 }
 
@@ -45,7 +45,7 @@ func (d *document) checkIDMapping(n *yaml.Node, fieldPath string) {
 	number := func(n *yaml.Node, fieldPath string) {
 		var v uint32
 		if n = yamlnode.Resolve(n); n.Decode(&v) != nil {
-			d.addError(n, fieldPath, "write a number from 0", "%s is not a number of a user or group", describeValue(n))
+			d.addError(n, fieldPath, "use a non-negative integer", "%s is not a user or group ID", describeValue(n))
 		}
 	}
 	d.checkMapping(n, fieldPath, field{"containerid", number}, field{"hostid", number}, field{"size", number})
@@ -58,9 +58,9 @@ func (d *document) checkMountType(n *yaml.Node, fieldPath, text string) {
 	}
 	hint := "types are " + strings.Join(known, ", ")
 	if similar := fleet.SimilarWords(text, known); len(similar) > 0 {
-		hint = "write " + similar[0]
+		hint = "use " + similar[0]
 	}
-	d.addWarning(n, fieldPath, hint, "%q is a type of mount that containers rarely have", text)
+	d.addWarning(n, fieldPath, hint, "%q is an unusual mount type for containers", text)
 }
 
 // mountOptions returns the options that runc knows (libcontainer/specconv). runc passes others to the file system, which usually
@@ -83,17 +83,17 @@ func mountOptions() []string {
 
 func (d *document) checkMountOption(n *yaml.Node, fieldPath, text string) {
 	if strings.Contains(text, ",") {
-		d.addError(n, fieldPath, "write each option as an item of its own: ["+strings.Join(strings.Split(text, ","), ", ")+"]", "%q are several options in one", text)
+		d.addError(n, fieldPath, "list each option separately: ["+strings.Join(strings.Split(text, ","), ", ")+"]", "%q combines several options", text)
 		return
 	}
 	if slices.Contains(mountOptions(), text) || strings.Contains(text, "=") {
 		return
 	}
-	hint := "usual ones are bind, rbind, ro, rw, rshared, rslave"
+	hint := "common options are bind, rbind, ro, rw, rshared, rslave"
 	if similar := fleet.SimilarWords(text, mountOptions()); len(similar) > 0 {
-		hint = "write " + strings.Join(similar, " or ")
+		hint = "use " + strings.Join(similar, " or ")
 	}
-	d.addWarning(n, fieldPath, hint, "no mount option is called %q", text)
+	d.addWarning(n, fieldPath, hint, "unknown mount option %q", text)
 }
 
 // checkMountSource checks the source of a mount. Talos creates a missing source as a directory, whatever the mount type, and
@@ -104,14 +104,14 @@ func (d *document) checkMountSource(n *yaml.Node, fieldPath string) {
 	}
 	n, fieldPath = yamlnode.Resolve(n), fleet.JoinFieldPath(fieldPath, "source")
 	if !strings.HasPrefix(n.Value, "/") {
-		d.addError(n, fieldPath, "write a path on the host that begins with a slash; for a tmpfs, /run",
-			"%q is not an absolute path, and Talos makes a folder of it on the host, whatever the type of the mount", n.Value)
+		d.addError(n, fieldPath, "use an absolute host path; for a tmpfs, /run",
+			"%q is not an absolute path; Talos creates it as a host directory for every mount type", n.Value)
 		return
 	}
 	top, _, _ := strings.Cut(strings.TrimPrefix(n.Value, "/"), "/")
 	if !slices.Contains([]string{"bin", "boot", "dev", "etc", "lib", "lib64", "opt", "proc", "root", "run", "sbin", "sys", "system", "tmp", "usr", "var", ""}, top) {
-		d.addWarning(n, fieldPath, "use a path below /var, which is kept, or /run, which is not: "+strconv.Quote("/var"+n.Value),
-			"Talos has no /%s and cannot make one, because its root file system is read-only", top)
+		d.addWarning(n, fieldPath, "use a path under /var (persistent) or /run (temporary): "+strconv.Quote("/var"+n.Value),
+			"Talos has no /%s and cannot create it, because its root file system is read-only", top)
 	}
 }
 
@@ -129,10 +129,10 @@ func (d *document) checkBindOption(n *yaml.Node, fields map[string]*yaml.Node, f
 		}
 	}
 	if kind == "bind" && !bound {
-		d.addError(n, fleet.JoinFieldPath(fieldPath, "options"), "add bind, or rbind to have what is mounted below it too", "neither bind nor rbind is in it, without which the mount is refused")
+		d.addError(n, fleet.JoinFieldPath(fieldPath, "options"), "add bind, or rbind to include submounts", "the mount fails without bind or rbind")
 	}
 	if kind == "" && !bound {
-		d.addError(n, fleet.JoinFieldPath(fieldPath, "type"), "write type: bind and options: [bind], or [rbind] to have what is mounted below it too", "it is missing")
+		d.addError(n, fleet.JoinFieldPath(fieldPath, "type"), "set type: bind and options: [bind], or [rbind] to include submounts", "missing required field")
 	}
 }
 
@@ -142,13 +142,13 @@ func (d *document) checkDuration(n *yaml.Node, fieldPath string) {
 		t, err := time.ParseDuration(text)
 		switch {
 		case err != nil:
-			hint := "write it like 30s or 2m"
+			hint := "use a duration like 30s or 2m"
 			if _, err := strconv.Atoi(text); err == nil {
-				hint = "write " + text + "s"
+				hint = "use " + text + "s"
 			}
-			d.addError(n, fieldPath, hint, "%q is not a length of time with its unit", text)
+			d.addError(n, fieldPath, hint, "%q is not a duration with a unit", text)
 		case t <= 0:
-			d.addError(n, fieldPath, "write it like 30s or 2m", "%s is no time at all", text)
+			d.addError(n, fieldPath, "use a duration like 30s or 2m", "%s is not a positive duration", text)
 		}
 	})(n, fieldPath)
 }

@@ -87,7 +87,7 @@ func NewLintError(ps Problems) error {
 	if more := len(errs) - maxProblemsInMessage; more > 0 {
 		lines = append(lines, fmt.Sprintf("  and %d more", more))
 	}
-	return &LintError{ps, &fleet.Error{Kind: fleet.Invalid, Text: strings.Join(lines, "\n"), Hint: "correct them, and upload it again"}}
+	return &LintError{ps, &fleet.Error{Kind: fleet.Invalid, Text: strings.Join(lines, "\n"), Hint: "fix them and upload it again"}}
 }
 
 func (e *LintError) Error() string { return e.err.Error() }

@@ -66,13 +66,13 @@ func (d *document) checkService(root *yaml.Node) {
 		return
 	}
 
-	d.requireField(root, fields, "", "name", "write name: NAME; Talos will call the service ext-NAME")
-	d.requireField(root, fields, "", "container", "write container: and below it entrypoint: ./PROGRAM")
-	d.requireField(root, fields, "", "restart", "write restart: always, or never or untilSuccess for what ends by itself")
+	d.requireField(root, fields, "", "name", "set name: NAME; Talos will call the service ext-NAME")
+	d.requireField(root, fields, "", "container", "add container with entrypoint: ./PROGRAM")
+	d.requireField(root, fields, "", "restart", "set restart: always, or never or untilSuccess for one-shot services")
 	hostMode := fields["runnerMode"] != nil && strings.EqualFold(yamlnode.Resolve(fields["runnerMode"]).Value, services.RunnerModeHost.String())
 	if mode := fields["runnerMode"]; mode != nil && hostMode {
 		if oldVersion := d.talos.describeIfOlder("1.14.0"); oldVersion != "" {
-			d.addVersionProblem(mode, "runnerMode", "use a container, or say in the manifest that it is for >= v1.14.1", "%s does not know it and runs a container instead", oldVersion)
+			d.addVersionProblem(mode, "runnerMode", "use a container, or require >= v1.14.1 in the manifest", "%s does not support it and runs a container instead", oldVersion)
 		}
 		if container := fields["container"]; container != nil {
 			d.checkHostMode(yamlnode.Resolve(container))
@@ -80,7 +80,7 @@ func (d *document) checkService(root *yaml.Node) {
 	}
 
 	if hook := fields["preShutdown"]; hook != nil && !hostMode {
-		d.addError(hook, "preShutdown", "remove it, or write runnerMode: host", "Talos runs it only for services in runnerMode: host")
+		d.addError(hook, "preShutdown", "remove it, or set runnerMode: host", "Talos runs it only for services in runnerMode: host")
 	}
 	if name := fields["name"]; name != nil {
 		d.checkSelfDependency(yamlnode.Resolve(name).Value, fields["depends"])
@@ -98,7 +98,7 @@ func (d *document) addVersionProblem(n *yaml.Node, fieldPath, hint, format strin
 
 func (d *document) checkServiceName(n *yaml.Node, fieldPath, text string) {
 	if strings.HasPrefix(text, "ext-") {
-		d.addWarning(n, fieldPath, "write "+strings.TrimPrefix(text, "ext-"), "Talos puts ext- before it by itself")
+		d.addWarning(n, fieldPath, "use "+strings.TrimPrefix(text, "ext-"), "Talos adds the ext- prefix automatically")
 	}
 	if text == "" || serviceNamePattern.MatchString(text) {
 		return
@@ -106,9 +106,9 @@ func (d *document) checkServiceName(n *yaml.Node, fieldPath, text string) {
 	clean := strings.Trim(regexp.MustCompile(`[^-_a-z0-9]+`).ReplaceAllString(strings.ToLower(text), "-"), "-")
 	hint := "use a-z, 0-9, - and _"
 	if clean != "" {
-		hint = "write " + clean
+		hint = "use " + clean
 	}
-	d.addError(n, fieldPath, hint, "%q has other characters than a-z, 0-9, - and _", text)
+	d.addError(n, fieldPath, hint, "%q may contain only a-z, 0-9, - and _", text)
 }
 
 func (d *document) checkContainer(n *yaml.Node, fieldPath string) {
@@ -121,7 +121,7 @@ func (d *document) checkContainer(n *yaml.Node, fieldPath string) {
 		field{"mounts", d.listCheck(d.checkMount)},
 		field{"security", d.checkSecurity},
 	)
-	d.requireField(n, fields, fieldPath, "entrypoint", "write entrypoint: ./PROGRAM, as seen from "+ContainerDir+"/NAME")
+	d.requireField(n, fields, fieldPath, "entrypoint", "set entrypoint: ./PROGRAM, relative to "+ContainerDir+"/NAME")
 }
 
 var envVarPattern = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_.-]*=`)
@@ -130,9 +130,9 @@ func (d *document) checkEnvVar(n *yaml.Node, fieldPath, text string) {
 	if envVarPattern.MatchString(text) {
 		return
 	}
-	hint := "write NAME=value"
+	hint := "use NAME=value"
 	if name, value, ok := strings.Cut(text, ":"); ok {
-		hint = "write " + strings.TrimSpace(name) + "=" + strings.TrimSpace(value)
+		hint = "use " + strings.TrimSpace(name) + "=" + strings.TrimSpace(value)
 	}
 	d.addError(n, fieldPath, hint, "%q is not of the form NAME=value", text)
 }
@@ -141,8 +141,8 @@ func (d *document) checkEnvironmentFile(n *yaml.Node, fieldPath string) {
 	before := len(d.problems)
 	d.checkAbsolutePath(n, fieldPath)
 	if len(d.problems) == before && yamlnode.Resolve(n).Value != "" {
-		d.addWarning(n, fieldPath, "write depends: [{configuration: true}] and give the variables in an ExtensionServiceConfig document of the machine config",
-			"it is deprecated, and the service waits for ever for a file that nobody makes")
+		d.addWarning(n, fieldPath, "use depends: [{configuration: true}] and set the variables in an ExtensionServiceConfig document of the machine config",
+			"deprecated; the service would wait forever for a file that is never created")
 	}
 }
 
@@ -150,7 +150,7 @@ func (d *document) checkEnvironmentFile(n *yaml.Node, fieldPath string) {
 func (d *document) checkLogToConsole(n *yaml.Node, fieldPath string) {
 	d.checkBool(n, fieldPath)
 	if oldVersion := d.talos.describeIfOlder("1.9.0"); oldVersion != "" {
-		d.addWarning(n, fieldPath, "", "%s does not know it and logs as ever", oldVersion)
+		d.addWarning(n, fieldPath, "", "%s does not support it, so logging is unchanged", oldVersion)
 	}
 }
 
@@ -177,8 +177,8 @@ func (d *document) checkPreShutdown(n *yaml.Node, fieldPath string) {
 		field{"args", d.listCheck(d.stringCheck(acceptAnyString))},
 		field{"timeout", d.checkDuration},
 	)
-	d.requireField(n, fields, fieldPath, "entrypoint", "write the absolute path of a program on the host: entrypoint: /usr/local/bin/PROGRAM")
-	d.requireField(n, fields, fieldPath, "timeout", "write how long the shutdown may wait for it: timeout: 30s")
+	d.requireField(n, fields, fieldPath, "entrypoint", "set the absolute path of a host binary: entrypoint: /usr/local/bin/PROGRAM")
+	d.requireField(n, fields, fieldPath, "timeout", "set how long shutdown waits for it: timeout: 30s")
 }
 
 // checkHostMode reports container settings that a service in runnerMode: host cannot have.
@@ -192,7 +192,7 @@ func (d *document) checkHostMode(container *yaml.Node) {
 		switch key.Value {
 		case "mounts", "security":
 			if len(value.Content) > 0 {
-				d.addError(key, fieldPath, "remove it, or remove runnerMode: host", "a service in runnerMode: host has no container for it")
+				d.addError(key, fieldPath, "remove it, or remove runnerMode: host", "a service in runnerMode: host has no container")
 			}
 		case "entrypoint":
 			if value.Kind == yaml.ScalarNode && value.Value != "" {
@@ -205,16 +205,16 @@ func (d *document) checkHostMode(container *yaml.Node) {
 // checkDependency checks one item of depends.
 func (d *document) checkDependency(n *yaml.Node, fieldPath string) {
 	if n = yamlnode.Resolve(n); n.Kind != yaml.MappingNode {
-		hint := "write one of service: NAME, path: /PATH, network: [addresses], time: true, configuration: true"
+		hint := "use one of service: NAME, path: /PATH, network: [addresses], time: true, configuration: true"
 		if n.Kind == yaml.ScalarNode {
-			hint = "write - service: " + n.Value
+			hint = "use - service: " + n.Value
 			if full := map[string]string{"time": "true", "configuration": "true", "network": "[addresses]"}[n.Value]; full != "" {
-				hint = "write - " + n.Value + ": " + full
+				hint = "use - " + n.Value + ": " + full
 			} else if strings.HasPrefix(n.Value, "/") {
-				hint = "write - path: " + n.Value
+				hint = "use - path: " + n.Value
 			}
 		}
-		d.addError(n, fieldPath, hint, "%s does not say what to wait for", describeValue(n))
+		d.addError(n, fieldPath, hint, "%s is not a valid dependency", describeValue(n))
 		return
 	}
 
@@ -236,9 +236,9 @@ func (d *document) checkDependency(n *yaml.Node, fieldPath string) {
 	switch len(set) {
 	case 1:
 	case 0:
-		d.addError(n, fieldPath, "write one of service: NAME, path: /PATH, network: [addresses], time: true, configuration: true, or remove the item", "it waits for nothing")
+		d.addError(n, fieldPath, "use one of service: NAME, path: /PATH, network: [addresses], time: true, configuration: true, or remove the item", "the dependency is empty")
 	default:
-		d.addError(n, fieldPath, "begin a new item for each: put a dash before "+strings.Join(set[1:], " and "), "Talos takes only one dependency an item, and here are %s", strings.Join(set, " and "))
+		d.addError(n, fieldPath, "use separate items: put a dash before "+strings.Join(set[1:], " and "), "Talos allows one dependency per item, but this has %s", strings.Join(set, " and "))
 	}
 }
 
@@ -258,7 +258,7 @@ func isSet(n *yaml.Node) bool {
 func (d *document) checkConfigDependency(n *yaml.Node, fieldPath string) {
 	d.checkBool(n, fieldPath)
 	if oldVersion := d.talos.describeIfOlder("1.7.0"); oldVersion != "" {
-		d.addVersionProblem(n, fieldPath, "say in the manifest that it is for >= v1.7.0", "%s does not know it and refuses the whole file", oldVersion)
+		d.addVersionProblem(n, fieldPath, "require >= v1.7.0 in the manifest", "%s does not support it and rejects the whole file", oldVersion)
 	}
 }
 
@@ -271,13 +271,13 @@ func (d *document) checkServiceDependency(n *yaml.Node, fieldPath, text string) 
 	if text == "" || strings.HasPrefix(text, "ext-") || slices.Contains(talosServices(), text) {
 		return
 	}
-	hint := "services of Talos are " + strings.Join(talosServices(), ", ") + "; those of extensions are called ext-NAME"
+	hint := "Talos services are " + strings.Join(talosServices(), ", ") + "; extension services are named ext-NAME"
 	if other := map[string]string{"time": "time: true", "configuration": "configuration: true", "network": "network: [addresses]"}[text]; other != "" {
-		hint = "write - " + other
+		hint = "use - " + other
 	} else if similar := fleet.SimilarWords(text, talosServices()); len(similar) > 0 {
-		hint = "write " + strings.Join(similar, " or ") + ", or ext-" + text + " if it is of an extension"
+		hint = "use " + strings.Join(similar, " or ") + ", or ext-" + text + " for an extension service"
 	}
-	d.addWarning(n, fieldPath, hint, "Talos has no service %q, and this one would wait for it for ever", text)
+	d.addWarning(n, fieldPath, hint, "Talos has no service %q, so this service would wait forever", text)
 }
 
 // checkSelfDependency reports a service that depends on itself.
@@ -289,7 +289,7 @@ func (d *document) checkSelfDependency(name string, depends *yaml.Node) {
 		item = yamlnode.Resolve(item)
 		for i := 0; i+1 < len(item.Content) && item.Kind == yaml.MappingNode; i += 2 {
 			if item.Content[i].Value == "service" && yamlnode.Resolve(item.Content[i+1]).Value == "ext-"+name {
-				d.addError(item, "depends", "remove the item", "the service waits for itself")
+				d.addError(item, "depends", "remove the item", "the service depends on itself")
 			}
 		}
 	}

@@ -22,7 +22,7 @@ func (v targetVersions) describeIfOlder(version string) string {
 	if v.explicit {
 		return fmt.Sprintf("Talos %s", v.oldest)
 	}
-	return fmt.Sprintf("Talos %s, for which the manifest says it is,", v.oldest)
+	return fmt.Sprintf("Talos %s, which the manifest allows,", v.oldest)
 }
 
 // knownMinors returns the first release of each known Talos minor version, oldest first.
@@ -38,7 +38,7 @@ func knownMinors() []fleet.Version {
 func parseTalosVersion(text string) (fleet.Version, error) {
 	v, err := fleet.ParseVersion(text)
 	if err != nil {
-		return v, fleet.Errorf(fleet.Invalid, "%q is not a Talos version", text).WithHint("write it like v1.14.1")
+		return v, fleet.Errorf(fleet.Invalid, "%q is not a Talos version", text).WithHint("use a version like v1.14.1")
 	}
 	return v, nil
 }

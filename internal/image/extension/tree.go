@@ -26,7 +26,7 @@ func (e *Extension) readRoot(arch string, o LintOptions) (Problems, error) {
 	case err != nil:
 		return nil, err
 	case !info.IsDir():
-		return Problems{{File: name, Text: "it is not a folder"}}, nil
+		return Problems{{File: name, Text: "not a directory"}}, nil
 	}
 
 	r, problems := rootFS{arch: arch, name: name}, Problems(nil)
@@ -85,7 +85,7 @@ func readHead(name string, n int) []byte {
 func (f *file) inspect(diskPath string) *Problem {
 	switch {
 	case strings.HasPrefix(path.Base(f.path), ".wh."):
-		return &Problem{Text: "in an image this name removes files of the layers below", Hint: "give it another name"}
+		return &Problem{Text: "in an image, this name is a whiteout that deletes files in lower layers", Hint: "rename it"}
 	case f.mode.Type() == fs.ModeSymlink:
 		link, err := os.Readlink(diskPath)
 		if err != nil {
@@ -96,12 +96,12 @@ func (f *file) inspect(diskPath string) *Problem {
 	case f.mode.IsDir():
 		f.size = 0
 	case !f.mode.IsRegular():
-		return &Problem{Text: "it is a " + describeSpecialFile(f.mode) + "; Talos takes only files, folders and symbolic links", Hint: "remove it"}
+		return &Problem{Text: "it is a " + describeSpecialFile(f.mode) + "; Talos supports only files, directories and symbolic links", Hint: "remove it"}
 	}
 
 	if f.mode.IsRegular() {
 		if f.mode.Perm()&0o002 != 0 {
-			return &Problem{Text: fmt.Sprintf("everybody may write it (mode %04o)", f.mode.Perm()), Hint: "chmod o-w"}
+			return &Problem{Text: fmt.Sprintf("world-writable (mode %04o)", f.mode.Perm()), Hint: "chmod o-w"}
 		}
 		info, err := readELF(diskPath)
 		if err != nil {
@@ -132,7 +132,7 @@ func (f *file) checkLinkEscape() *Problem {
 			depth++
 		}
 		if depth < 0 {
-			return &Problem{Text: fmt.Sprintf("the symbolic link to %s leads out of the extension", f.link), Hint: "write it from the root: a slash and the path"}
+			return &Problem{Text: fmt.Sprintf("the symbolic link to %s points outside the extension", f.link), Hint: "use an absolute target"}
 		}
 	}
 	return nil

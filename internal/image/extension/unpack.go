@@ -36,8 +36,8 @@ func CheckDiskSpace(dir string, size int64) error {
 	if !known || free-size >= diskReserve {
 		return nil
 	}
-	return fleet.Errorf(fleet.Unavailable, "the manager's disk has %d MB free, but the extension needs %d MB more, and %d MB stay free for the database",
-		free/1e6, (size+1e6-1)/1e6, int64(diskReserve/1e6)).WithHint("make room in the manager's data folder, and try again")
+	return fleet.Errorf(fleet.Unavailable, "the manager's disk has %d MB free, but the extension needs %d MB more, and %d MB are reserved for the database",
+		free/1e6, (size+1e6-1)/1e6, int64(diskReserve/1e6)).WithHint("free up space in the manager's data directory and try again")
 }
 
 // entry is a member of a tar or zip archive.
@@ -72,7 +72,7 @@ type unpacker struct {
 // add unpacks an entry if it can be part of an extension.
 func (u *unpacker) add(e entry) error {
 	if max(len(e.name), len(e.link), len(e.hardLink)) > maxPathLength {
-		return fleet.Errorf(fleet.Invalid, "the name or the link target of %.80q has more than %d bytes", e.name, maxPathLength).WithHint("shorten it")
+		return fleet.Errorf(fleet.Invalid, "the name or link target of %.80q exceeds %d bytes", e.name, maxPathLength).WithHint("shorten it")
 	}
 	e.name, e.link = strings.Clone(e.name), strings.Clone(e.link) // tar's strings keep a header of up to 1 MiB in memory
 
@@ -104,7 +104,7 @@ func (u *unpacker) add(e entry) error {
 // cleanEntryName drops a leading / or ./, as tar does.
 func cleanEntryName(name string) (string, error) {
 	if slices.Contains(strings.Split(name, "/"), "..") {
-		return "", fleet.Errorf(fleet.Invalid, "the archive has %q, which leads out of its folder", name).WithHint(packHint)
+		return "", fleet.Errorf(fleet.Invalid, "archive entry %q escapes its directory", name).WithHint(packHint)
 	}
 	return path.Clean(strings.TrimLeft(name, "/")), nil
 }
@@ -159,16 +159,16 @@ func (u *unpacker) makeRoom(name string) error {
 }
 
 func twoKindsError(name string) error {
-	return fleet.Errorf(fleet.Invalid, "the archive has %q as a folder, and also as a file or link", name).WithHint(packHint)
+	return fleet.Errorf(fleet.Invalid, "archive entry %q is both a directory and a file or link", name).WithHint(packHint)
 }
 
 func (u *unpacker) countEntry(size int64) error {
-	const hint = "each node keeps an extension in memory; run large programs as pods"
+	const hint = "nodes keep extensions in memory; run large workloads as pods"
 	if u.count++; u.count > MaxFiles {
 		return fleet.Errorf(fleet.Invalid, "the extension has more than %d files", MaxFiles).WithHint(hint)
 	}
 	if size < 0 || size > MaxSize-u.size {
-		return fleet.Errorf(fleet.Invalid, "the extension has more than %d GiB when unpacked", MaxSize>>30).WithHint(hint)
+		return fleet.Errorf(fleet.Invalid, "the extension exceeds %d GiB when unpacked", MaxSize>>30).WithHint(hint)
 	}
 	u.size += size
 	return nil
@@ -182,7 +182,7 @@ func (u *unpacker) writeEntry(name string, e entry) (file, error) {
 	case e.mode.Type() == fs.ModeSymlink:
 		return file{mode: e.mode, link: e.link}, u.countEntry(0)
 	case !e.mode.IsRegular():
-		return file{}, fleet.Errorf(fleet.Invalid, "%q is a %s; Talos takes only files, folders and symbolic links", name, describeSpecialFile(e.mode)).WithHint("remove it")
+		return file{}, fleet.Errorf(fleet.Invalid, "%q is a %s; Talos supports only files, directories and symbolic links", name, describeSpecialFile(e.mode)).WithHint("remove it")
 	}
 
 	if err := u.countEntry(e.size); err != nil {
@@ -211,7 +211,7 @@ func (u *unpacker) writeHardLink(name, target string) (file, error) {
 	f, exists := u.files[target]
 	if !exists || f.mode.IsDir() {
 		return f, fleet.Errorf(fleet.Invalid, "%q is a hard link to %q, which is not a file of the extension", name, target).
-			WithHint("pack only %s and the rootfs folders, or use tar --hard-dereference", ManifestFile)
+			WithHint("pack only %s and the rootfs directories, or use tar --hard-dereference", ManifestFile)
 	}
 	if err := u.countEntry(f.size); err != nil || !f.mode.IsRegular() {
 		return f, err
@@ -239,7 +239,7 @@ func (u *unpacker) finish() (top string, err error) {
 			continue
 		}
 		if strings.EqualFold(name, path.Join(top, ManifestFile)) { // Lint would follow it, on the manager's disk
-			return "", fleet.Errorf(fleet.Invalid, "%s is a symbolic link", ManifestFile).WithHint("put the file itself into the archive")
+			return "", fleet.Errorf(fleet.Invalid, "%s is a symbolic link", ManifestFile).WithHint("replace the link with the file")
 		}
 		if err := u.root.Symlink(f.link, name); err != nil {
 			return "", fmt.Errorf("symbolic link %q: %w", name, err)
@@ -262,13 +262,13 @@ func (u *unpacker) findTop() (string, error) {
 		}
 		tops := slices.Compact(slices.Sorted(slices.Values(byDepth[slices.Min(slices.Collect(maps.Keys(byDepth)))])))
 		if len(tops) > 1 {
-			return "", fleet.Errorf(fleet.Invalid, "the archive has several extensions: %s", fleet.JoinTruncated(tops, 3)).WithHint("pack each one by itself")
+			return "", fleet.Errorf(fleet.Invalid, "the archive has several extensions: %s", fleet.JoinTruncated(tops, 3)).WithHint("pack each one separately")
 		}
 		return tops[0], nil
 	}
 
 	if u.isImage {
-		return "", fleet.Errorf(fleet.Invalid, "the archive is a built image, not the folder of an extension").WithHint(packHint)
+		return "", fleet.Errorf(fleet.Invalid, "the archive is a built image, not an extension directory").WithHint(packHint)
 	}
-	return "", fleet.Errorf(fleet.Invalid, "the archive has no %s and no folder rootfs", ManifestFile).WithHint(packHint)
+	return "", fleet.Errorf(fleet.Invalid, "the archive has no %s and no rootfs directory", ManifestFile).WithHint(packHint)
 }

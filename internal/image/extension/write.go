@@ -74,7 +74,7 @@ func checkReplaceable(dest string, archive bool) error {
 	case archive && info.Mode().IsRegular() && isLayoutArchive(dest):
 		return nil
 	case archive || !info.IsDir():
-		return fleet.Errorf(fleet.Conflict, "%s is something else than an image", dest).WithHint("choose another name")
+		return fleet.Errorf(fleet.Conflict, "%s is not an image", dest).WithHint("choose another name")
 	}
 	existing, err := os.ReadDir(dest)
 	if err != nil {
@@ -82,7 +82,7 @@ func checkReplaceable(dest string, archive bool) error {
 	}
 	for _, f := range existing {
 		if !isLayoutEntry(f.Name()) {
-			return fleet.Errorf(fleet.Conflict, "folder %s has %s in it, which is not of an image", dest, f.Name()).WithHint("choose a folder that is not there yet, or a name that ends in .tar")
+			return fleet.Errorf(fleet.Conflict, "directory %s contains %s, which is not part of an image", dest, f.Name()).WithHint("choose a new directory, or a name that ends in .tar")
 		}
 	}
 	return nil
@@ -197,9 +197,9 @@ func (i *Images) parseReference(dest string, o PushOptions) (name.Reference, err
 	if o.PlainHTTP {
 		options = append(options, name.Insecure)
 	}
-	const hint = "write it like ghcr.io/me/%s:%s"
+	const hint = "use a reference like ghcr.io/me/%s:%s"
 	if strings.Contains(dest, "@") {
-		return nil, fleet.Errorf(fleet.Invalid, "push to %s: a digest says what is there already", dest).WithHint(hint, i.Name, i.Version)
+		return nil, fleet.Errorf(fleet.Invalid, "push to %s: cannot push to a digest", dest).WithHint(hint, i.Name, i.Version)
 	}
 	if !strings.Contains(path.Base(dest), ":") {
 		dest += ":" + i.Version
@@ -213,13 +213,13 @@ func (i *Images) parseReference(dest string, o PushOptions) (name.Reference, err
 
 func pushError(ref name.Reference, err error) error {
 	action := "push to " + ref.String()
-	kind, hint := fleet.Unavailable, "does the registry answer? For one without TLS give --plain-http"
+	kind, hint := fleet.Unavailable, "check that the registry is reachable; without TLS, pass --plain-http"
 	if e, ok := errors.AsType[*transport.Error](err); ok {
 		switch e.StatusCode {
 		case http.StatusUnauthorized, http.StatusForbidden:
 			kind, hint = fleet.Forbidden, "log in first: docker login "+ref.Context().RegistryStr()
 		case http.StatusNotFound:
-			kind, hint = fleet.NotFound, "check the name of the repository"
+			kind, hint = fleet.NotFound, "check the repository name"
 		default:
 			hint = "try again later"
 		}

@@ -43,8 +43,8 @@ func (d *download) ensureSpace() error {
 func (c *Cache) evictToFit(d *download, size int64) error {
 	excess := c.sizeExcept(d.image) + size - c.MaxBytes
 	if excess > c.evictableBytes() {
-		return fleet.Errorf(fleet.Exhausted, "image %s does not fit: the others are all in use", d.ref).
-			WithHint("raise the setting %s, or wait until they are not any more", c.SizeSetting)
+		return fleet.Errorf(fleet.Exhausted, "image %s does not fit: all cached images are in use", d.ref).
+			WithHint("increase the %s setting, or wait until they are released", c.SizeSetting)
 	}
 	c.evictBytes(excess, time.Now())
 	return nil

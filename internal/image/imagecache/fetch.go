@@ -28,7 +28,7 @@ const (
 )
 
 // errChanged means that the source replaced the file during the download.
-var errChanged = errors.New("the file was replaced while it was being fetched")
+var errChanged = errors.New("the file was replaced during the download")
 
 // download is the state of fetching one image.
 type download struct {
@@ -186,7 +186,7 @@ func (d *download) attempt(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	stall := time.AfterFunc(d.cache.timings.stallTimeout, func() {
-		cancel(fleet.Errorf(fleet.Unavailable, "nothing came for %s", d.cache.timings.stallTimeout))
+		cancel(fleet.Errorf(fleet.Unavailable, "no data received for %s", d.cache.timings.stallTimeout))
 	})
 	defer stall.Stop()
 	resp, err := d.sendRequest(ctx)
@@ -275,8 +275,8 @@ func (d *download) reconcileFullResponse(resp *http.Response, body io.Reader, re
 		}
 	}
 	if remoteMeta.Size < 0 && d.ref.sum == "" && resp.ProtoMajor == 1 && len(resp.TransferEncoding) == 0 {
-		return fleet.Errorf(fleet.Invalid, "image %s: its server does not say how long it is", d.ref).
-			WithHint("give its checksum (--image-sha256), or put it on another server")
+		return fleet.Errorf(fleet.Invalid, "image %s: the server does not report its size", d.ref).
+			WithHint("pass its checksum (--image-sha256), or host it on another server")
 	}
 	return d.startFromBeginning(remoteMeta)
 }
@@ -299,7 +299,7 @@ func (d *download) restartOnMismatch() error {
 	if err := d.resetIfUnread(); err != nil {
 		return err
 	}
-	return fleet.Errorf(fleet.Unavailable, "image %s: it is fetched from its beginning again", d.ref)
+	return fleet.Errorf(fleet.Unavailable, "image %s: restarting the download", d.ref)
 }
 
 // resetIfUnread discards the partial file. It returns errChanged if readers have already started.
@@ -402,8 +402,8 @@ func (d *download) sync() error {
 func (d *download) commit() error {
 	d.meta.SHA256, d.meta.Size = hex.EncodeToString(d.hash.Sum(nil)), d.offset
 	if d.ref.sum != "" && !strings.EqualFold(d.ref.sum, d.meta.SHA256) {
-		return fleet.Errorf(fleet.Refused, "image %s has checksum %s, expected was %s", d.ref, d.meta.SHA256, d.ref.sum).
-			WithHint("check the checksum that was given, or whether the file was replaced")
+		return fleet.Errorf(fleet.Refused, "image %s has checksum %s, expected %s", d.ref, d.meta.SHA256, d.ref.sum).
+			WithHint("check the specified checksum, and whether the file was replaced")
 	}
 	if err := d.ensureSpace(); err != nil { // the size may have been unknown until now
 		return err

@@ -32,7 +32,7 @@ func (c *Cache) ReadFile(ctx context.Context, source, sha256 string, maxBytes in
 		return nil, err
 	}
 	if size > maxBytes {
-		return nil, fleet.Errorf(fleet.Refused, "%s has %s, more than %s", ref, formatBytes(size), formatBytes(maxBytes))
+		return nil, fleet.Errorf(fleet.Refused, "%s is %s, over the limit of %s", ref, formatBytes(size), formatBytes(maxBytes))
 	}
 	file, err := img.open()
 	if err != nil {

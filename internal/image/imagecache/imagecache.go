@@ -95,8 +95,8 @@ func New(o Options) *Cache {
 		},
 	}
 	if err := c.load(); err != nil {
-		c.dirErr = fleet.Errorf(fleet.Invalid, "no images can be kept: %w", err).
-			WithHint("make %s a folder that this program can write to, or %s", o.Dir, o.BypassHint)
+		c.dirErr = fleet.Errorf(fleet.Invalid, "cannot cache images: %w", err).
+			WithHint("make %s a directory that the manager can write to, or %s", o.Dir, o.BypassHint)
 		c.Log.Warn("no images can be kept", "error", err)
 	}
 	return c

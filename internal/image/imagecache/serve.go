@@ -23,7 +23,7 @@ const (
 func (c *Cache) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	ref, ok := c.decodeSignedPath(r.PathValue("signature"), r.PathValue("source"))
 	if !ok {
-		http.Error(w, "no such image: addresses of images come from an install", http.StatusNotFound)
+		http.Error(w, "no such image: image URLs are issued by an install", http.StatusNotFound)
 		return
 	}
 	c.serve(w, r, ref)
@@ -33,7 +33,7 @@ func (c *Cache) serve(w http.ResponseWriter, r *http.Request, ref imageRef) {
 	clientAddr := c.ClientAddr(r)
 	if !c.limiter.tryAcquire(clientAddr) {
 		w.Header().Set("Retry-After", "5")
-		http.Error(w, "too many machines fetch images at once", http.StatusServiceUnavailable)
+		http.Error(w, "too many concurrent image downloads", http.StatusServiceUnavailable)
 		return
 	}
 	defer c.limiter.release(clientAddr)

@@ -44,7 +44,7 @@ type baseImage struct {
 func (b *Builder) resolve(ctx context.Context, spec Spec) (baseImage, error) {
 	ref, err := b.parseReference(spec.Base)
 	if err != nil {
-		return baseImage{}, fleet.Errorf(fleet.Invalid, "%q is not the name of an installer image", spec.Base).WithHint("write it as REGISTRY/NAME:TAG")
+		return baseImage{}, fleet.Errorf(fleet.Invalid, "%q is not a valid installer image reference", spec.Base).WithHint("use REGISTRY/NAME:TAG")
 	}
 	if spec.BaseDigest != "" {
 		ref = ref.Context().Digest(spec.BaseDigest)
@@ -220,7 +220,7 @@ func (b *Builder) downloadBlob(ctx context.Context, ref name.Reference, blob v1.
 	case err != nil && ctx.Err() != nil:
 		return context.Cause(ctx)
 	case err == nil && (stored.Digest != blob.Digest || stored.Size != blob.Size):
-		return fmt.Errorf("blob %s does not have the digest and size in the manifest", blob.Digest)
+		return fmt.Errorf("blob %s does not match the digest and size in the manifest", blob.Digest)
 	}
 	return err
 }

@@ -48,7 +48,7 @@ func (b *Builder) checkSpace(boot bootFile, spec Spec) error {
 		extensions += e.Sizes[spec.Architecture]
 	}
 	if size := boot.header.Size + extensions; size > maxBootSize {
-		return fleet.Errorf(fleet.Refused, "%s would have %d MB with its extensions, more than a boot partition holds", boot.header.Name, size/1e6).
+		return fleet.Errorf(fleet.Refused, "%s would be %d MB with its extensions, too large for the boot partition", boot.header.Name, size/1e6).
 			WithHint("make the extensions smaller")
 	}
 	// The old boot file and the new archive are temporary files beside the new layer.
@@ -85,7 +85,7 @@ func (b *Builder) extendLayer(ctx context.Context, layer v1.Descriptor, boot boo
 
 	size, err := b.readBack(ctx, extended, boot.index, change)
 	if err != nil {
-		return v1.Descriptor{}, 0, fleet.Errorf(fleet.Internal, "the installer image built from %s is faulty, and is not used: %w", spec.Base, err)
+		return v1.Descriptor{}, 0, fleet.Errorf(fleet.Internal, "the installer image built from %s is invalid and is not used: %w", spec.Base, err)
 	}
 	return extended, size, nil
 }

@@ -55,7 +55,7 @@ func (c *bootChange) extendInitramfs(ctx context.Context, initramfs *io.SectionR
 	for _, e := range c.spec.Extensions {
 		if c.oldList.indexOf(e.Name) >= 0 {
 			return nil, fleet.Errorf(fleet.Refused, "%s already has an extension named %s", c.spec.Base, e.Name).
-				WithHint("give yours another name in manifest.yaml, or take the official one out of the schematic")
+				WithHint("rename yours in manifest.yaml, or remove the official one from the schematic")
 		}
 	}
 	list, err := c.oldList.marshalWith(c.spec.Extensions)

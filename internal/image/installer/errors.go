@@ -30,7 +30,7 @@ func (b *Builder) explain(ctx context.Context, base string, err error) error {
 	case isDiskError(err):
 		return fleet.Errorf(fleet.Unavailable, "build an installer image: %w", err).WithHint("check the disk and the permissions of %s", b.options.Dir)
 	case errors.Is(err, errSigned):
-		return fleet.Errorf(fleet.Refused, "%s is signed for secure boot, and adding an extension would break the signature", base).
+		return fleet.Errorf(fleet.Refused, "%s is signed for Secure Boot, and adding an extension would break the signature", base).
 			WithHint("build the image with Talos' imager and your own keys, then run: %s", fleet.Command("server upgrade", fleet.NamePlaceholder, "--image", "IMAGE"))
 	}
 	return fleet.Errorf(fleet.Refused, "cannot add extensions to %s: %w", base, err).
@@ -59,5 +59,5 @@ func registryError(image string, err error) error {
 			WithHint("check the name. For a private image, run docker login as the user that runs the manager")
 	}
 	return fleet.Errorf(fleet.Unavailable, "fetch installer image %s: %w", image, err).
-		WithHint("check that the manager reaches the registry, and try again")
+		WithHint("check that the manager can reach the registry, and try again")
 }

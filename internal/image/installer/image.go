@@ -79,7 +79,7 @@ func (i *Image) WriteArchive(w io.Writer, name string) error {
 func (i *Image) writeBlob(archive *tar.Writer, blob v1.Descriptor) error {
 	f, err := i.cache.open(blob)
 	if err != nil {
-		return fleet.Errorf(fleet.Unavailable, "read installer image %s: %w", i.Digest, err).WithHint("try again, which builds it again")
+		return fleet.Errorf(fleet.Unavailable, "read installer image %s: %w", i.Digest, err).WithHint("try again to rebuild it")
 	}
 	defer f.Close()
 	return writeEntry(archive, "blobs/sha256/"+blob.Digest.Hex, blob.Size, f)

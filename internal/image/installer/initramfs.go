@@ -52,7 +52,7 @@ func readInitramfs(ctx context.Context, initramfs *io.SectionReader) (*io.Sectio
 			return nil, extensionList{}, err
 		}
 		if len(archives) == 0 || list.hasOwnExtensions() {
-			return nil, extensionList{}, errors.New("its own extensions are not in an archive of their own at the end")
+			return nil, extensionList{}, errors.New("its custom extensions are not in a separate archive at the end")
 		}
 	}
 
@@ -64,7 +64,7 @@ func readInitramfs(ctx context.Context, initramfs *io.SectionReader) (*io.Sectio
 
 func checkOwnFile(name string, _ io.Reader) error {
 	if name != listName && !isOwnFile(name) {
-		return fmt.Errorf("it has own extensions, and its last archive also has %q", name)
+		return fmt.Errorf("it has custom extensions, and its last archive also has %q", name)
 	}
 	return nil
 }

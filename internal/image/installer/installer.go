@@ -152,12 +152,12 @@ func (s Spec) validate() error {
 		_, _, isID := fleet.ParseExtensionID(e.ID())
 		switch {
 		case !isID || strings.ContainsAny(e.Name, "/\x00") || len(fileName(e)) > 255:
-			return fleet.Errorf(fleet.Invalid, "%q is not the ID of an extension", e.ID())
+			return fleet.Errorf(fleet.Invalid, "%q is not a valid extension ID", e.ID())
 		case i > 0 && e.Name == s.Extensions[i-1].Name:
 			return fleet.Errorf(fleet.Invalid, "extension %s is listed twice", e.Name)
 		case e.Sizes[s.Architecture] <= 0:
 			return fleet.Errorf(fleet.Refused, "extension %s has no files for architecture %q", e.Name, s.Architecture).
-				WithHint("add its programs for that architecture, and install it again")
+				WithHint("add its binaries for that architecture, and install it again")
 		}
 	}
 	return nil

@@ -45,7 +45,7 @@ func readList(r io.Reader) (extensionList, error) {
 		return extensionList{}, err
 	}
 	if len(data) > maxListSize {
-		return extensionList{}, fmt.Errorf("%s has more than %d bytes", listName, maxListSize)
+		return extensionList{}, fmt.Errorf("%s exceeds %d bytes", listName, maxListSize)
 	}
 
 	var config extensions.Config
@@ -87,7 +87,7 @@ func (l extensionList) marshalWith(own []fleet.Extension) ([]byte, error) {
 	}
 	data, err := yaml.Marshal(listSource{Layers: slices.Concat(l.source.Layers[:at], added, l.source.Layers[at:]), Other: l.source.Other})
 	if len(data) > maxListSize {
-		return nil, fleet.Errorf(fleet.Refused, "the list of extensions would have more than %d bytes", maxListSize).WithHint("shorten the descriptions in manifest.yaml")
+		return nil, fleet.Errorf(fleet.Refused, "the extension list would exceed %d bytes", maxListSize).WithHint("shorten the descriptions in manifest.yaml")
 	}
 	return data, err
 }

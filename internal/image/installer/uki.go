@@ -76,7 +76,7 @@ func (u *uki) readHeaders() error {
 		return err
 	}
 	if string(dos.Magic[:]) != "MZ" || dos.HeaderOffset > maxHeaderOffset {
-		return errors.New("not a UEFI program")
+		return errors.New("not a UEFI executable")
 	}
 	u.headerOffset = int64(dos.HeaderOffset)
 
@@ -86,7 +86,7 @@ func (u *uki) readHeaders() error {
 	}
 	switch {
 	case string(h.Signature[:]) != "PE\x00\x00", h.Magic != pe32PlusMagic, int(h.SizeOfOptionalHeader) != binary.Size(h.OptionalHeader64):
-		return errors.New("not a UEFI program for 64 bits")
+		return errors.New("not a 64-bit UEFI executable")
 	case h.PointerToSymbolTable != 0: // Talos' imager rejects a stub with symbols
 		return errors.New("it has a symbol table")
 	case h.NumberOfSections > maxSections:
@@ -111,7 +111,7 @@ func (u *uki) checkLayout() error {
 	fileEnd, memoryEnd := u.headersEnd(), int64(0)
 	for i, s := range u.sections {
 		if int64(s.VirtualAddress) < memoryEnd || s.SizeOfRawData > 0 && int64(s.PointerToRawData) < fileEnd {
-			return fmt.Errorf("section %q is not behind the one before it", sectionName(s))
+			return fmt.Errorf("section %q does not follow the previous one", sectionName(s))
 		}
 		if s.NumberOfRelocations > 0 || i >= u.initrd && s.Characteristics&pe.IMAGE_SCN_MEM_EXECUTE != 0 {
 			return fmt.Errorf("section %q has code that cannot be moved", sectionName(s))

@@ -15,7 +15,7 @@ const (
 )
 
 // errUnreachable is returned for a host that has stopped responding. Nodes get it at once and fall back to the registry itself.
-var errUnreachable = errors.New("it did not answer recently, and is retried within a minute")
+var errUnreachable = errors.New("it was recently unreachable and is retried within a minute")
 
 // IsUnreachable reports whether err comes from a host that is currently skipped, so that a retry is pointless.
 func IsUnreachable(err error) bool { return errors.Is(err, errUnreachable) }

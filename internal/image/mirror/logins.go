@@ -41,7 +41,7 @@ func (l *Logins) reloadIfChanged() error {
 	defer file.Close()
 	loaded, err := config.LoadFromReader(file)
 	if err != nil {
-		return fmt.Errorf("%s is not as `docker login` writes it: %w", l.path, err)
+		return fmt.Errorf("%s is not in the `docker login` format: %w", l.path, err)
 	}
 	l.file, l.modTime = loaded, info.ModTime()
 	return nil

@@ -83,14 +83,14 @@ func (m *Mirror) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	from := remoteIP(r)
 	if !m.IsAllowed(r.Context(), from) {
 		m.rejected.add(from, m.Now(), m.Log)
-		writeRegistryError(w, http.StatusForbidden, "DENIED", "this registry cache serves only the nodes of its clusters, and addresses in the setting mirror-from")
+		writeRegistryError(w, http.StatusForbidden, "DENIED", "this registry cache serves only the nodes of its clusters, and addresses in the mirror-from setting")
 		return
 	}
 	w.Header().Set("Docker-Distribution-API-Version", "registry/2.0")
 	path, ok := strings.CutPrefix(r.URL.Path, "/v2/")
 	if !ok || path == "" { // clients first check whether this is a registry
 		if !ok && r.URL.Path != "/v2" {
-			writeRegistryError(w, http.StatusNotFound, "NOT_FOUND", "this is a registry cache: it answers below /v2/")
+			writeRegistryError(w, http.StatusNotFound, "NOT_FOUND", "this is a registry cache: its API is under /v2/")
 			return
 		}
 		w.Header().Set("Content-Type", "application/json")

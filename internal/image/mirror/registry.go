@@ -21,7 +21,7 @@ const dockerHub = "docker.io"
 func ParseRegistry(text string) (Registry, error) {
 	host, address, hasURL := strings.Cut(strings.TrimSpace(text), "=")
 	if _, err := name.NewRegistry(host, name.StrictValidation); err != nil || !strings.ContainsAny(host, ".:") && host != "localhost" {
-		return Registry{}, fmt.Errorf("%q is not a registry: write its name as in an image reference, like ghcr.io", host)
+		return Registry{}, fmt.Errorf("%q is not a registry: specify its name as in an image reference, like ghcr.io", host)
 	}
 	switch {
 	case host == dockerHub && !hasURL:
@@ -31,7 +31,7 @@ func ParseRegistry(text string) (Registry, error) {
 	}
 	u, err := url.Parse(strings.TrimSuffix(address, "/"))
 	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" || u.Path != "" || u.User != nil || u.RawQuery != "" {
-		return Registry{}, fmt.Errorf("%q is not the URL of a registry: write https://HOST, without a path or a login", address)
+		return Registry{}, fmt.Errorf("%q is not a registry URL: use https://HOST, without a path or credentials", address)
 	}
 	return Registry{Name: host, URL: u.String()}, nil
 }
@@ -52,7 +52,7 @@ func (m *Mirror) findUpstream(namespace, path string) (u *upstream, rest string,
 			return u, u.qualifyPath(path), nil
 		}
 	}
-	return nil, "", fmt.Errorf("%s is not in the setting mirror-registries of this registry cache", namespace)
+	return nil, "", fmt.Errorf("%s is not in this registry cache's mirror-registries setting", namespace)
 }
 
 // qualifyPath expands short Docker Hub names: nginx becomes library/nginx.

@@ -37,12 +37,12 @@ const (
 func (u *upstream) serve(w http.ResponseWriter, r *http.Request, path string) {
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		w.Header().Set("Allow", "GET, HEAD")
-		writeRegistryError(w, http.StatusMethodNotAllowed, "UNSUPPORTED", "this registry cache accepts no pushes")
+		writeRegistryError(w, http.StatusMethodNotAllowed, "UNSUPPORTED", "this registry cache does not accept pushes")
 		return
 	}
 	parts := pullPath.FindStringSubmatch(path)
 	if parts == nil || len(parts[1]) > maxNameLength || parts[2] == "tags" && parts[3] != "list" {
-		writeRegistryError(w, http.StatusNotFound, "NOT_FOUND", "this registry cache serves manifests, blobs, referrers and lists of tags")
+		writeRegistryError(w, http.StatusNotFound, "NOT_FOUND", "this registry cache serves manifests, blobs, referrers and tag lists")
 		return
 	}
 

@@ -91,13 +91,13 @@ func (repo upstreamRepo) classifyError(err error) error {
 	httpErr, ok := errors.AsType[*transport.Error](err)
 	switch {
 	case !ok:
-		return fleet.Errorf(fleet.Unavailable, "%s does not answer: %w", repo.upstream.Name, err)
+		return fleet.Errorf(fleet.Unavailable, "%s is unreachable: %w", repo.upstream.Name, err)
 	case httpErr.StatusCode == http.StatusNotFound:
-		return fleet.Errorf(fleet.NotFound, "%s does not have it", repo.upstream.Name)
+		return fleet.Errorf(fleet.NotFound, "not found in %s", repo.upstream.Name)
 	case httpErr.StatusCode == http.StatusUnauthorized || httpErr.StatusCode == http.StatusForbidden:
-		return fleet.Errorf(fleet.Forbidden, "%s requires a login, or rejects this one: see the setting mirror-logins", repo.upstream.Name)
+		return fleet.Errorf(fleet.Forbidden, "%s requires credentials, or rejected them: see the mirror-logins setting", repo.upstream.Name)
 	case httpErr.StatusCode == http.StatusTooManyRequests:
-		return fleet.Errorf(fleet.Unavailable, "%s limits the rate of requests: a login in the setting mirror-logins may raise the limit", repo.upstream.Name)
+		return fleet.Errorf(fleet.Unavailable, "%s is rate limiting requests: credentials in the mirror-logins setting may raise the limit", repo.upstream.Name)
 	}
-	return fleet.Errorf(fleet.Unavailable, "%s answers %d %s", repo.upstream.Name, httpErr.StatusCode, http.StatusText(httpErr.StatusCode))
+	return fleet.Errorf(fleet.Unavailable, "%s returned %d %s", repo.upstream.Name, httpErr.StatusCode, http.StatusText(httpErr.StatusCode))
 }

@@ -19,17 +19,17 @@ func ParseRecipient(text string) (age.Recipient, error) {
 	if strings.HasPrefix(text, "ssh-") {
 		r, err := agessh.ParseRecipient(text)
 		if err != nil {
-			return nil, fleet.Errorf(fleet.Invalid, "the recipient is not an SSH key that age supports: %w", err).WithHint("use an ed25519 or RSA key, or one of age-keygen")
+			return nil, fleet.Errorf(fleet.Invalid, "the recipient is not an SSH key that age supports: %w", err).WithHint("use an ed25519 or RSA key, or one from age-keygen")
 		}
 		return r, nil
 	}
 	if ContainsSecret(text) {
-		return nil, fleet.Errorf(fleet.Invalid, "this is the secret key of the recipient").WithHint("keep it where it is, and give the public one: age-keygen -y KEYFILE prints it, and SSH has it in a .pub file")
+		return nil, fleet.Errorf(fleet.Invalid, "this is the recipient's secret key").WithHint("pass the public key instead: age-keygen -y KEYFILE prints it; for SSH, use the .pub file")
 	}
 	all, err := age.ParseRecipients(strings.NewReader(text))
 	if err != nil || len(all) != 1 {
-		return nil, fleet.Errorf(fleet.Invalid, "the recipient is not a public key of age or SSH").
-			WithHint("give a line that begins with age1, ssh-ed25519 or ssh-rsa: that of an SSH .pub file, or of age-keygen -y KEYFILE (from the package age)")
+		return nil, fleet.Errorf(fleet.Invalid, "the recipient is not an age or SSH public key").
+			WithHint("pass a line that begins with age1, ssh-ed25519 or ssh-rsa, from an SSH .pub file or age-keygen -y KEYFILE (in the age package)")
 	}
 	return all[0], nil
 }
@@ -63,7 +63,7 @@ func ParseIdentities(key []byte) (all []age.Identity, err error) {
 	case len(all) > 0:
 		return all, nil
 	case ContainsSecret(string(key)):
-		return nil, fleet.Errorf(fleet.Invalid, "the secret key is incomplete, or has a wrong character").WithHint("copy its whole line again")
+		return nil, fleet.Errorf(fleet.Invalid, "the secret key is incomplete or has an invalid character").WithHint("copy its whole line again")
 	}
 	return nil, fleet.Errorf(fleet.Invalid, "this is not an age or SSH secret key").WithHint("use the saved key: it has a line that begins with AGE-SECRET-KEY-")
 }

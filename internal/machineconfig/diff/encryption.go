@@ -58,7 +58,7 @@ func (e encryption) cannotOpenReason(target encryption) string {
 		return reason
 	}
 	if !e.sharesKeyWith(target) {
-		return "is encrypted with other keys, and none of them would be left to open it"
+		return "is encrypted with other keys, and none would remain to unlock it"
 	}
 	return ""
 }
@@ -70,9 +70,9 @@ func (e encryption) mismatchReason(target encryption) string {
 	case e.provider == "" && target.provider == "":
 		return ""
 	case e.provider == "":
-		return "is on its disk without encryption, and Talos encrypts no volume that is there"
+		return "is unencrypted on disk, and Talos does not encrypt existing volumes"
 	case target.provider == "":
-		return "is encrypted on its disk, and nothing would say how to open it"
+		return "is encrypted on disk, and no key would be configured to unlock it"
 	case e.provider != target.provider:
 		return "is encrypted by " + e.provider + ", not by " + target.provider
 	case e.cipher != target.cipher:

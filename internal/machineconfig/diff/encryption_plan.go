@@ -189,7 +189,7 @@ func workingKeys(keys []volumeKey, status VolumeStatus) []volumeKey {
 func nextKeySet(volume string, have, want []volumeKey, status VolumeStatus) ([]volumeKey, error) {
 	working := workingKeys(have, status)
 	if len(working) == 0 {
-		return nil, fleet.Errorf(fleet.Refused, "it is unknown which key opens volume %s", volume)
+		return nil, fleet.Errorf(fleet.Refused, "cannot determine which key unlocks volume %s", volume)
 	}
 	unblocked := slices.DeleteFunc(slices.Clone(want), func(k volumeKey) bool { return slices.ContainsFunc(have, k.isBlockedBy) })
 	if slices.ContainsFunc(working, func(k volumeKey) bool { return k.isIn(want) }) {

@@ -89,13 +89,13 @@ func (p *Prediction) Summary() string {
 	var parts []string
 	switch {
 	case p.RefusalReason != "":
-		return "A node refuses it: " + p.RefusalReason + "."
+		return "Nodes reject this config: " + p.RefusalReason + "."
 	case p.FatalReason != "":
-		return "Refused for nodes that run: " + p.FatalReason + "."
+		return "Rejected for running nodes: " + p.FatalReason + "."
 	case p.Reboots:
-		parts = append(parts, "Needs a reboot: Talos "+p.TalosVersion+" reboots the node when this is applied.")
+		parts = append(parts, "Requires a reboot: Talos "+p.TalosVersion+" reboots the node when this is applied.")
 	case p.PendingReboot:
-		parts = append(parts, "What is marked takes effect only after a reboot: an apply reboots the node, unless you choose another mode.")
+		parts = append(parts, "Marked changes take effect only after a reboot. Applying reboots the node unless you choose another mode.")
 	default:
 		parts = append(parts, "Applied without a reboot.")
 	}

@@ -86,7 +86,7 @@ func Predict(d *Diff, talosVersion string) (*Prediction, error) {
 		if !appliesWithoutReboot(unit, minor) {
 			p.add(Outcome{
 				Document: (&Document{Kind: v1alpha1Kind}).Title(), Path: unit, Effect: Reboot,
-				Reason: "it differs in form only (an order, or an empty value for none), which Talos before v1.14 takes for a change",
+				Reason: "only the format differs (ordering, or empty instead of unset), which Talos before v1.14 treats as a change",
 			})
 		}
 	}
@@ -113,10 +113,10 @@ func (p *Prediction) add(o Outcome) {
 func parseMinor(version string) (int, error) {
 	v, err := fleet.ParseVersion(version)
 	if err != nil || v.Major != 1 {
-		return 0, fleet.Errorf(fleet.Invalid, "Talos version %q: not one of Talos 1", version).WithHint("write it as v1.14.1")
+		return 0, fleet.Errorf(fleet.Invalid, "Talos version %q: not a 1.x version", version).WithHint("use a version like v1.14.1")
 	}
 	if v.Minor < oldestMinor {
-		return 0, fleet.Errorf(fleet.Invalid, "Talos version %q: what it does with a change is known from v1.%d on", version, oldestMinor)
+		return 0, fleet.Errorf(fleet.Invalid, "Talos version %q: predicting a change requires v1.%d or later", version, oldestMinor)
 	}
 	return int(v.Minor), nil
 }
@@ -127,14 +127,14 @@ func predictChange(d *Diff, doc *Document, c Change, minor int) Outcome {
 	if found && !(rule.existingOnly && doc.Op != Changed) {
 		o.Effect, o.Services, o.Reason = rule.effect, rule.services, rule.reason
 		if rule.controlPlaneOnly && d.MachineType == "worker" {
-			o.Effect, o.Services, o.Reason = Immediate, nil, "a worker does not use it"
+			o.Effect, o.Services, o.Reason = Immediate, nil, "not used on workers"
 		}
 		if doc.Kind == "ExtensionServiceConfig" {
 			o.Services = []string{"ext-" + doc.Name}
 		}
 	}
 	if doc.Kind == v1alpha1Kind && doc.Op == Changed && !(appliesWithoutReboot(rebootCheckUnit(c.Field), minor) && !d.parentUnitDiffers(rebootCheckUnit(c.Field), minor)) {
-		o.Effect, o.Services, o.Reason = Reboot, nil, "Talos "+fleet.FormatMinor(minor)+" applies it with a reboot only"
+		o.Effect, o.Services, o.Reason = Reboot, nil, "Talos "+fleet.FormatMinor(minor)+" requires a reboot to apply it"
 	}
 	return o
 }

@@ -48,7 +48,7 @@ func WithoutFatalChanges(old, new []byte) (config []byte, reason string, err err
 		return nil, "", err
 	}
 	if parsed, err := buildTrees(config); err != nil || describeVolumeLosses(before, parsed) != "" {
-		return nil, "", fleet.Errorf(fleet.Refused, "the node would not survive the new config, and its volumes cannot be left as they are: %s", reason)
+		return nil, "", fleet.Errorf(fleet.Refused, "the new config would break the node, and its volumes cannot be left unchanged: %s", reason)
 	}
 	return config, reason, nil
 }

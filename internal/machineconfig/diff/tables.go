@@ -42,19 +42,19 @@ type effectRule struct {
 
 // Reasons shared by several rules.
 const (
-	reasonReadAtBoot  = "it is read when the node boots"
-	reasonInstallOnly = "it is used when Talos is installed or upgraded, not by a node that runs"
-	reasonCreateOnly  = "it is used when the volume is created; one that exists stays as it is"
-	reasonGrowOnly    = "it is used when the volume is created; one that exists can only grow, when the node boots"
-	reasonNotUpdated  = "Talos creates objects that are missing and leaves existing ones alone; " +
+	reasonReadAtBoot  = "read at boot"
+	reasonInstallOnly = "used only when Talos is installed or upgraded"
+	reasonCreateOnly  = "used when the volume is created; an existing volume is unchanged"
+	reasonGrowOnly    = "used when the volume is created; an existing volume can only grow, at boot"
+	reasonNotUpdated  = "Talos creates missing objects but does not update existing ones; " +
 		"`cluster upgrade-k8s` at the running version updates them, and deletes with --prune"
-	reasonEtcdStart     = "etcd reads it when it starts, and Talos does not restart etcd for a change"
-	reasonStaysMounted  = "a disk that is mounted stays so until the node boots"
-	reasonReadAtUnlock  = "it is applied when the volume is unlocked"
-	reasonReadAtMount   = "it is read when the volume is mounted"
-	reasonEnvAtStart    = "services keep the environment they were started with, and a variable that was removed stays set"
+	reasonEtcdStart     = "etcd reads it at startup, and Talos does not restart etcd for a change"
+	reasonStaysMounted  = "a mounted disk stays mounted until the next boot"
+	reasonReadAtUnlock  = "applied when the volume is unlocked"
+	reasonReadAtMount   = "read when the volume is mounted"
+	reasonEnvAtStart    = "running services keep their environment, and removed variables stay set"
 	reasonNeverUnloaded = "Talos never unloads a module, and sets parameters only when it loads one"
-	reasonKeepsAddress  = "nodes, pods and services that have an address of the old networks keep it"
+	reasonKeepsAddress  = "existing nodes, pods and services keep their addresses in the old CIDRs"
 	reasonAuthAtStart   = "containerd reads registry credentials when it starts"
 )
 
@@ -117,8 +117,8 @@ var effectRules = []effectRule{
 	{kind: v1alpha1Kind, field: "cluster.controlPlane", effect: Restart, services: []string{"kubelet"}},
 	{kind: v1alpha1Kind, field: "cluster.externalCloudProvider.enabled", effect: Restart, services: []string{"kubelet"}},
 	{kind: v1alpha1Kind, field: "cluster.network.dnsDomain", effect: Restart, services: []string{"kubelet"}},
-	{kind: v1alpha1Kind, field: "machine.network.hostname", effect: Restart, services: []string{"kubelet"}, reason: "if this changes the name of the node, it joins Kubernetes under the new one; the old node object stays"},
-	{kind: "HostnameConfig", effect: Restart, services: []string{"kubelet"}, reason: "if this changes the name of the node, it joins Kubernetes under the new one; the old node object stays"},
+	{kind: v1alpha1Kind, field: "machine.network.hostname", effect: Restart, services: []string{"kubelet"}, reason: "if this renames the node, it joins Kubernetes under the new name; the old Node object remains"},
+	{kind: "HostnameConfig", effect: Restart, services: []string{"kubelet"}, reason: "if this renames the node, it joins Kubernetes under the new name; the old Node object remains"},
 	{kind: "KubeletConfig", effect: Restart, services: []string{"kubelet"}},
 	{kind: "KubeNodeConfig", field: "nodeIP", effect: Restart, services: []string{"kubelet"}},
 	{kind: "KubeCredentialProviderConfig", effect: Restart, services: []string{"kubelet"}},

@@ -65,8 +65,8 @@ func (p *Prediction) DescribeTiming(rebooted bool) string {
 		names []string
 	}{
 		{"In effect", now},
-		{"Not in effect before the next reboot", later},
-		{"In effect when Talos is installed or upgraded, or a volume is created", p.ChangesWithEffect(AtInstall)},
+		{"Takes effect after the next reboot", later},
+		{"Takes effect on Talos install or upgrade, or volume creation", p.ChangesWithEffect(AtInstall)},
 		{"Creates missing Kubernetes objects, but updates or deletes none until `cluster upgrade-k8s` runs", p.ChangesWithEffect(NewObjects)},
 	} {
 		if len(group.names) > 0 {

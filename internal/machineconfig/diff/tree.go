@@ -105,7 +105,7 @@ type treeBuilder struct{ count int }
 
 func (b *treeBuilder) build(n *yaml.Node, depth int) (*value, error) {
 	if b.count++; b.count > maxValues || depth > maxDepth {
-		return nil, fleet.Errorf(fleet.Invalid, "machine config: line %d: too many values or levels for a machine config", n.Line)
+		return nil, fleet.Errorf(fleet.Invalid, "machine config: line %d: too many values or nesting levels", n.Line)
 	}
 	switch n.Kind {
 	case yaml.AliasNode:
@@ -145,7 +145,7 @@ func (b *treeBuilder) buildMapping(n *yaml.Node, depth int) (*value, error) {
 			key = key.Alias
 		}
 		if key.Kind != yaml.ScalarNode {
-			return nil, fleet.Errorf(fleet.Invalid, "machine config: line %d: a key must be text", key.Line)
+			return nil, fleet.Errorf(fleet.Invalid, "machine config: line %d: a key must be a string", key.Line)
 		}
 		if key.ShortTag() == "!!merge" {
 			merges = append(merges, child)

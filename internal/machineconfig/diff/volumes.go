@@ -33,7 +33,7 @@ func lostDataVolumes(before, after []document) (lost []dataVolume) {
 		}
 		target := next[i]
 		if v.lossReason = v.cannotOpenReason(target.encryption); v.format != target.format {
-			v.lossReason = "was made as " + v.format + ", not as " + target.format
+			v.lossReason = "was created as " + v.format + ", not as " + target.format
 		}
 		if v.lossReason != "" {
 			v.fix = v.migrationHint(target)
@@ -47,11 +47,11 @@ func lostDataVolumes(before, after []document) (lost []dataVolume) {
 func (v dataVolume) migrationHint(target dataVolume) string {
 	switch {
 	case v.format == target.format && v.mismatchReason(target.encryption) == "":
-		return "add the new keys in free slots, reboot the node, and then take out the old ones"
+		return "add the new keys in free slots, reboot the node, then remove the old ones"
 	case v.kind == volumeKind:
-		return "reset the server, and install it again"
+		return "reset and reinstall the server"
 	}
-	return "take the volume out of the settings and apply them, delete it on the node with talosctl wipe disk, and add it again"
+	return "remove the volume from the machine config and apply it, wipe it with talosctl wipe disk, then add it again"
 }
 
 func listDataVolumes(docs []document) (all []dataVolume) {
@@ -77,7 +77,7 @@ func listDataVolumes(docs []document) (all []dataVolume) {
 }
 
 func (v dataVolume) describeLoss() string {
-	return v.kind + " " + v.name + " " + v.lossReason + ": at its next boot the node would be without its data (to change it: " + v.fix + ")"
+	return v.kind + " " + v.name + " " + v.lossReason + ": the node would lose access to its data at the next boot (to change it: " + v.fix + ")"
 }
 
 func (v dataVolume) matchesDocument(d *yaml.Node) bool {

@@ -66,7 +66,7 @@ func checkNoDuplicates(docs []document) error {
 	for i, d := range docs {
 		if slices.ContainsFunc(docs[:i], func(o document) bool { return o.kind == d.kind && o.name == d.name }) {
 			title := cmp.Or(strings.TrimSpace(d.kind+" "+d.name), "the document with machine: and cluster:")
-			return fleet.Errorf(fleet.Invalid, "%s is there twice", title).WithHint("write both as one document")
+			return fleet.Errorf(fleet.Invalid, "%s is defined twice", title).WithHint("merge them into one document")
 		}
 	}
 	return nil
@@ -76,7 +76,7 @@ func checkNoDuplicates(docs []document) error {
 func documentSettings(d diff.Document, ours, theirs []document, allowSecrets bool) (all []Setting) {
 	kind := strings.TrimPrefix(d.Kind, "v1alpha1")
 	if d.Op == diff.Moved {
-		return []Setting{{kind: kind, path: []string{"order"}, Text: formatChanges(d, d.Changes...), SkipReason: "no patch changes the order of documents"}}
+		return []Setting{{kind: kind, path: []string{"order"}, Text: formatChanges(d, d.Changes...), SkipReason: "patches cannot reorder documents"}}
 	}
 	a, b := findRoot(ours, kind, d.Name), findRoot(theirs, kind, d.Name)
 	if d.Op != diff.Changed {
@@ -156,17 +156,17 @@ func (s *Setting) classify(c diff.Change, allowSecrets bool) string {
 	s.AffectsTrust = s.IsAcceptedCA || isUnderAny(path, secretPaths)
 	switch {
 	case s.AffectsTrust && !allowSecrets:
-		return "secrets and certificates stay out of patches"
+		return "secrets and certificates are excluded from patches"
 	case inRecord:
-		return "no patch, but the record of the cluster or server decides this"
+		return "set by the cluster or server record, not by a patch"
 	case isImageVersionChange(c):
-		return "the versions in the record of the cluster decide this"
+		return "set by the cluster's versions"
 	case allowSecrets:
 		return ""
 	}
 	patches, err := ToNamedPatches("", []Setting{*s})
 	if err != nil || slices.ContainsFunc(patches, func(p fleet.Patch) bool { return diff.MayContainSecrets([]byte(p.Text)) }) {
-		return "it holds a secret: write a patch for it yourself"
+		return "it contains a secret: create its patch manually"
 	}
 	return ""
 }

@@ -23,7 +23,7 @@ func splitFirewall(changed []diff.Document, ours, theirs []document) (rest []dif
 	}
 	return rest, []Setting{{
 		kind: "NetworkRuleConfig", Text: "~ generated firewall rules", DecidedByRecord: true, IsFirewall: true,
-		SkipReason: "the cluster's firewall settings decide these. If it is off, the next apply opens all ports",
+		SkipReason: "set by the cluster's firewall. If it is disabled, the next apply opens all ports",
 	}}
 }
 

@@ -80,8 +80,8 @@ func splitConfig(text []byte) (docs []document, err error) {
 		return nil, fleet.Errorf(fleet.Invalid, "machine config: %w", e).WithHint("%s", e.Hint)
 	}
 	if err != nil {
-		return nil, fleet.Errorf(fleet.Invalid, "the machine config is not YAML").
-			WithHint("give it as it is: talosctl get machineconfig v1alpha1 -o jsonpath='{.spec}'")
+		return nil, fleet.Errorf(fleet.Invalid, "the machine config is not valid YAML").
+			WithHint("pass it unmodified: talosctl get machineconfig v1alpha1 -o jsonpath='{.spec}'")
 	}
 	for _, root := range yamlnode.Mappings(roots) {
 		docs = append(docs, document{yamlnode.Text(root, "kind"), yamlnode.Text(root, "name"), root})

@@ -13,7 +13,7 @@ import (
 func Decode(name string, raw []byte) (client.File, error) {
 	text := normalizeLineEnds(string(incoming.ToUTF8(raw)))
 	refuse := func(offset int, err *fleet.Error) (client.File, error) {
-		return client.File{}, Problems{{Position{name, 1 + strings.Count(text[:offset], "\n")}, err.WithHint("save the file as text in UTF-8")}}
+		return client.File{}, Problems{{Position{name, 1 + strings.Count(text[:offset], "\n")}, err.WithHint("save the file as UTF-8 text")}}
 	}
 	if i := strings.IndexByte(text, 0); i >= 0 {
 		return refuse(i, invalid("this is a binary file, not YAML"))

@@ -14,20 +14,20 @@ import (
 
 // Fleet holds the documents of any number of files. Schema reads the tags of these types, and takes missing ones from package client.
 type Fleet struct {
-	Accounts     []Account     `doc:"A login at a provider, or a group of servers that are added by address."`
-	Schematics   []Schematic   `doc:"The extensions and kernel arguments of an image, in the format of the image factory."`
+	Accounts     []Account     `doc:"A provider account, or a group of servers added by address."`
+	Schematics   []Schematic   `doc:"An image's extensions and kernel arguments, in Image Factory format."`
 	Configs      []Config      `doc:"Named patches and variables that several clusters and servers can use."`
 	Clusters     []Cluster     `doc:"A cluster with its versions, patches, policy, gates, backups and firewall."`
-	Rules        []Rule        `doc:"Labels and taints for the nodes that match."`
-	Servers      []Server      `doc:"A server's cluster, role, disk and own patches."`
-	WorkerGroups []WorkerGroup `doc:"A number of like Cloud workers that the manager keeps. Ordering and deleting servers needs a yes of its own."`
-	Notifiers    []Notifier    `doc:"A channel for alerts."`
+	Rules        []Rule        `doc:"Labels and taints for matching nodes."`
+	Servers      []Server      `doc:"A server's cluster, role, disk and patches."`
+	WorkerGroups []WorkerGroup `doc:"A node pool of identical Cloud workers. Ordering and deleting its servers needs separate confirmation."`
+	Notifiers    []Notifier    `doc:"An alert channel."`
 	Secrets      []Secrets     `doc:"The values that other documents refer to with {secret: NAME}; encrypt this document with SOPS."`
 }
 
 // Header is what every document has, beside its kind.
 type Header struct {
-	Name   string `json:"name" doc:"1 to 63 of a-z, 0-9 and '-'"`
+	Name   string `json:"name" doc:"1 to 63 characters: a-z, 0-9 and '-'"`
 	Source Source `json:"-"`
 }
 
@@ -77,7 +77,7 @@ type YAML string
 // Account is a login at a provider.
 type Account struct {
 	Header
-	Provider string `json:"provider" enum:"hetzner_cloud,hetzner_robot,manual" doc:"where its servers are; manual is for servers that are added by address"`
+	Provider string `json:"provider" enum:"hetzner_cloud,hetzner_robot,manual" doc:"server provider; manual is for servers added by address"`
 	Token    Value  `json:"token,omitempty"`
 	User     string `json:"user,omitempty"`
 	Password Value  `json:"password,omitempty"`
@@ -103,14 +103,14 @@ type Patch struct {
 	Architecture string `json:"architecture,omitempty"`
 	Provider     string `json:"provider,omitempty" enum:"hetzner_cloud,hetzner_robot,manual"`
 	Off          bool   `json:"off,omitempty"`
-	Secret       string `json:"secret,omitempty" doc:"the secret that holds this patch with the values that are redacted here"`
-	Patch        YAML   `json:"patch" doc:"strategic merge or RFC 6902, as YAML; as a string if it is several documents"`
+	Secret       string `json:"secret,omitempty" doc:"secret that holds the unredacted patch"`
+	Patch        YAML   `json:"patch" doc:"strategic merge or RFC 6902 patch, as YAML; use a string for multiple documents"`
 }
 
 // Config is a named layer.
 type Config struct {
 	Header
-	Was               string `json:"was,omitempty" doc:"its former name, to rename it"`
+	Was               string `json:"was,omitempty" doc:"previous name, for renaming"`
 	InstallImage      string `json:"installImage,omitempty"`
 	KubernetesVersion string `json:"kubernetesVersion,omitempty" numeric:"true"`
 	KubeSpan          bool   `json:"kubeSpan,omitempty"`
@@ -120,35 +120,35 @@ type Config struct {
 // Cluster is a cluster with its layers, policy, gates, backup plan and firewall.
 type Cluster struct {
 	Header
-	Endpoint          string `json:"endpoint" doc:"https://HOST:6443 of the Kubernetes API"`
+	Endpoint          string `json:"endpoint" doc:"Kubernetes API endpoint, as https://HOST:6443"`
 	Issuer            string `json:"issuer,omitempty" doc:"issuer of service account tokens, if the endpoint has changed since the cluster was created"`
-	TalosVersion      string `json:"talosVersion,omitempty" doc:"Talos version, like v1.14.1; v1.14 is met by any of its releases. With a policy that upgrades, it is the least version" numeric:"true"`
-	KubernetesVersion string `json:"kubernetesVersion,omitempty" doc:"Kubernetes version, like v1.36.3; v1.36 is met by any of its releases" numeric:"true"`
+	TalosVersion      string `json:"talosVersion,omitempty" doc:"Talos version, like v1.14.1; v1.14 matches any patch release. With an upgrade policy, this is the minimum version" numeric:"true"`
+	KubernetesVersion string `json:"kubernetesVersion,omitempty" doc:"Kubernetes version, like v1.36.3; v1.36 matches any patch release" numeric:"true"`
 	ConfigForm        string `json:"configForm,omitempty" numeric:"true"`
-	Config            string `json:"config,omitempty" doc:"config of its servers"`
-	Schematic         string `json:"schematic,omitempty" doc:"schematic of its servers"`
-	VSwitch           string `json:"vSwitch,omitempty" doc:"vSwitch that joins its dedicated servers: its name or VLAN, or ACCOUNT/NAME" numeric:"true"`
-	PrivateNetwork    string `json:"privateNetwork,omitempty" doc:"network that contains the private addresses of its servers, like 10.0.0.0/16"`
+	Config            string `json:"config,omitempty" doc:"default config for its servers"`
+	Schematic         string `json:"schematic,omitempty" doc:"default schematic for its servers"`
+	VSwitch           string `json:"vSwitch,omitempty" doc:"vSwitch for its dedicated (bare metal) servers: name, VLAN or ACCOUNT/NAME" numeric:"true"`
+	PrivateNetwork    string `json:"privateNetwork,omitempty" doc:"CIDR of its servers' private addresses, like 10.0.0.0/16"`
 	PrivateMTU        int    `json:"privateMTU,omitempty"`
-	LoadBalancer      string `json:"loadBalancer,omitempty" numeric:"true" doc:"existing load balancer of Hetzner Cloud whose targets are kept to the healthy control planes"`
-	CloudNetwork      string `json:"cloudNetwork,omitempty" numeric:"true" doc:"existing private network of Hetzner Cloud that new Cloud servers join"`
-	DiskPolicy        string `json:"diskPolicy,omitempty" doc:"what installs of its servers may overwrite without a question"`
-	Secrets           Value  `json:"secrets,omitempty" doc:"its Talos secrets bundle. Without this field, a new cluster gets new secrets"`
+	LoadBalancer      string `json:"loadBalancer,omitempty" numeric:"true" doc:"existing Hetzner Cloud load balancer whose targets track the healthy control planes"`
+	CloudNetwork      string `json:"cloudNetwork,omitempty" numeric:"true" doc:"existing Hetzner Cloud network that new Cloud servers join"`
+	DiskPolicy        string `json:"diskPolicy,omitempty" doc:"what installs may overwrite without confirmation"`
+	Secrets           Value  `json:"secrets,omitempty" doc:"Talos secrets bundle. If omitted, a new cluster gets new secrets"`
 	Layer
-	ControlPlanes Layer                     `json:"controlPlanes,omitempty" doc:"patches and variables of its control planes"`
-	Workers       Layer                     `json:"workers,omitempty" doc:"patches and variables of its workers"`
-	Policy        *client.Policy            `json:"policy,omitempty" doc:"what it does by itself in maintenance windows"`
-	Gates         map[string]client.NewGate `json:"gates,omitempty" doc:"conditions that a roll-out waits for before each node, by name"`
-	Backups       *Backups                  `json:"backups,omitempty" doc:"where and how often it is backed up"`
-	Firewall      *client.FirewallSettings  `json:"firewall,omitempty" doc:"who may reach its nodes; a change reaches them at once"`
+	ControlPlanes Layer                     `json:"controlPlanes,omitempty" doc:"patches and variables for control planes"`
+	Workers       Layer                     `json:"workers,omitempty" doc:"patches and variables for workers"`
+	Policy        *client.Policy            `json:"policy,omitempty" doc:"automatic actions in maintenance windows"`
+	Gates         map[string]client.NewGate `json:"gates,omitempty" doc:"conditions that a rollout waits for before each node, by name"`
+	Backups       *Backups                  `json:"backups,omitempty" doc:"backup destination and schedule"`
+	Firewall      *client.FirewallSettings  `json:"firewall,omitempty" doc:"allowed access to its nodes; changes apply immediately"`
 }
 
 // Backups is the backup plan of a cluster.
 type Backups struct {
-	To        string `json:"to" doc:"a folder on the manager's machine, or https://HOST/BUCKET/FOLDER of S3-compatible storage"`
+	To        string `json:"to" doc:"a directory on the manager's host, or https://HOST/BUCKET/FOLDER for S3-compatible storage"`
 	Region    string `json:"region,omitempty"`
 	KeyID     string `json:"keyId,omitempty"`
-	Secret    Value  `json:"secret,omitempty" doc:"secret of the access key"`
+	Secret    Value  `json:"secret,omitempty" doc:"secret access key"`
 	Recipient string `json:"recipient,omitempty"`
 	Every     string `json:"every,omitempty"`
 	Keep      int    `json:"keep,omitempty"`
@@ -158,27 +158,27 @@ type Backups struct {
 // Rule puts labels and taints on nodes.
 type Rule struct {
 	Header
-	Cluster string            `json:"cluster,omitempty" doc:"the cluster whose nodes it is for; absent: every cluster"`
+	Cluster string            `json:"cluster,omitempty" doc:"cluster that the rule applies to; default: all clusters"`
 	Match   string            `json:"match"`
-	Labels  map[string]string `json:"labels,omitempty" doc:"labels for the nodes that match"`
-	Taints  []string          `json:"taints,omitempty" doc:"taints for the nodes that match, like dedicated=db:NoSchedule"`
-	After   []string          `json:"after,omitempty" doc:"rules that this one overrides, where both set the same label or taint"`
+	Labels  map[string]string `json:"labels,omitempty" doc:"labels for matching nodes"`
+	Taints  []string          `json:"taints,omitempty" doc:"taints for matching nodes, like dedicated=db:NoSchedule"`
+	After   []string          `json:"after,omitempty" doc:"rules that this one overrides when both set the same label or taint"`
 	Off     bool              `json:"off,omitempty"`
 }
 
 // Server is the assignment of a server. A server that no account lists also has its address.
 type Server struct {
-	Header        `doc:"its name at the provider, ACCOUNT/NAME, ACCOUNT/NUMBER or its SMBIOS UUID"`
-	Account       string `json:"account,omitempty" doc:"account of a server that is added by address"`
-	Address       string `json:"address,omitempty" doc:"its IP address, with the port of SSH unless it is 22. If no account lists a server with it, one is added"`
+	Header        `doc:"name at the provider, ACCOUNT/NAME, ACCOUNT/NUMBER or SMBIOS UUID"`
+	Account       string `json:"account,omitempty" doc:"account of a server added by address"`
+	Address       string `json:"address,omitempty" doc:"IP address, with the SSH port if not 22. If no account lists a server at this address, one is added"`
 	HostKey       string `json:"hostKey,omitempty"`
-	Architecture  string `json:"architecture,omitempty" doc:"architecture of a server that is added by address"`
-	Cluster       string `json:"cluster,omitempty" doc:"its cluster; absent: none"`
+	Architecture  string `json:"architecture,omitempty" doc:"architecture of a server added by address"`
+	Cluster       string `json:"cluster,omitempty" doc:"cluster; default: unassigned"`
 	Role          string `json:"role,omitempty"`
 	Hostname      string `json:"hostname,omitempty"`
-	Config        string `json:"config,omitempty" doc:"config of this server; absent: the cluster's"`
-	Schematic     string `json:"schematic,omitempty" doc:"schematic of this server; absent: the cluster's"`
-	PrivateIP     string `json:"privateIP,omitempty" doc:"address in the private network of the cluster, without prefix length"`
+	Config        string `json:"config,omitempty" doc:"config for this server; default: the cluster's"`
+	Schematic     string `json:"schematic,omitempty" doc:"schematic for this server; default: the cluster's"`
+	PrivateIP     string `json:"privateIP,omitempty" doc:"address in the cluster's private network, without prefix length"`
 	InstallDisk   string `json:"installDisk,omitempty"`
 	EphemeralDisk string `json:"ephemeralDisk,omitempty"`
 	DiskPolicy    string `json:"diskPolicy,omitempty"`
@@ -188,12 +188,12 @@ type Server struct {
 
 // WorkerGroup is a group of Cloud workers. The servers that it orders need no documents.
 type WorkerGroup struct {
-	Header       `doc:"CLUSTER/GROUP, like prod/worker"`
-	Account      string   `json:"account" doc:"the Cloud project that pays for it"`
+	Header       `doc:"CLUSTER/POOL, like prod/worker"`
+	Account      string   `json:"account" doc:"Cloud project that is billed"`
 	Type         string   `json:"type" doc:"type of new servers, like cpx32"`
-	Locations    []string `json:"locations" doc:"locations of new servers, which are spread over them"`
-	Count        int      `json:"count" doc:"the number of workers to keep"`
-	ReplaceAfter string   `json:"replaceAfter,omitempty" doc:"how long a node may be dead before it is replaced, or never; absent: 30m"`
+	Locations    []string `json:"locations" doc:"locations to spread new servers across"`
+	Count        int      `json:"count" doc:"desired number of workers"`
+	ReplaceAfter string   `json:"replaceAfter,omitempty" doc:"how long a node may be down before auto-repair replaces it, or never; default: 30m"`
 }
 
 // Notifier is an alert channel.
@@ -208,8 +208,8 @@ type Notifier struct {
 
 // Secrets holds the values that other documents refer to. It is the document to encrypt.
 type Secrets struct {
-	Header `doc:"tells it from other documents of this kind"`
-	Values map[string]string `json:"values" doc:"the secrets by name"`
+	Header `doc:"unique among documents of this kind"`
+	Values map[string]string `json:"values" doc:"secret values by name"`
 }
 
 // SealedKeys matches the keys of a Secrets document that SOPS encrypts. Kind and name stay readable.

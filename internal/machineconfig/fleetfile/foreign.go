@@ -22,11 +22,11 @@ func (r *reader) detectForeign(root *yaml.Node) error {
 	}
 	section := func(key string) bool { return has(key) && yamlnode.Get(root, key).Kind == yaml.MappingNode }
 	named := func(what, hint string, args ...any) error {
-		return invalid("this is %s, not a document of the fleet", what).WithHint(hint, args...)
+		return invalid("this is %s, not a fleet document", what).WithHint(hint, args...)
 	}
 	const (
 		move    = "move it out of these files"
-		asPatch = "put it below patches: of a Config, Cluster or Server, as - {name: NAME, patch: …}"
+		asPatch = "put it under patches: of a Config, Cluster or Server, as - {name: NAME, patch: …}"
 	)
 
 	kind := text("kind")
@@ -46,13 +46,13 @@ func (r *reader) detectForeign(root *yaml.Node) error {
 	case has("clusterName", "clusterEndpoint"):
 		return named("a topf.yaml", "convert it: %s", fleet.Command("import topf", "PATH", "--dir", "FOLDER"))
 	case has("clusterName", "nodes"):
-		return named("a talconfig.yaml of talhelper", "convert it: %s", fleet.Command("import talhelper", "PATH", "--dir", "FOLDER"))
+		return named("a talhelper talconfig.yaml", "convert it: %s", fleet.Command("import talhelper", "PATH", "--dir", "FOLDER"))
 	case has("trustdinfo", "certs"):
-		return named("a Talos secrets bundle", "make it a value of a Secrets document, and name that in the Cluster: secrets: {secret: NAME}")
+		return named("a Talos secrets bundle", "add it to a Secrets document, and reference it in the Cluster: secrets: {secret: NAME}")
 	case has("context", "contexts"):
 		return named("a talosconfig", move)
 	case has("creation_rules"):
-		return named("the configuration of SOPS", move)
+		return named("a SOPS configuration", move)
 	case has("version", "machine", "cluster"):
 		return named("a Talos machine config", move+"; a cluster's machine configs are generated from its patches")
 	case section("machine"), section("cluster"), root.Kind == yaml.SequenceNode && len(root.Content) > 0 && yamlnode.Get(root.Content[0], "op") != nil:

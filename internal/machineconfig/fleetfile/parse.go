@@ -91,10 +91,10 @@ func (p *parser) checkLines() bool {
 	for n := 1; n <= p.lines(); n++ {
 		switch line := p.line(n); {
 		case strings.HasPrefix(line, "<<<<<<<"):
-			p.report(n, invalid("a merge conflict of Git begins here").WithHint("keep one side, and remove the lines <<<<<<<, ======= and >>>>>>>"))
+			p.report(n, invalid("a Git merge conflict begins here").WithHint("keep one side, and remove the lines <<<<<<<, ======= and >>>>>>>"))
 			return false
 		case strings.ContainsFunc(line, isControl):
-			p.report(n, invalid("this line has a control character").WithHint(`remove it, or write it in double quotes, like "\x1b"`))
+			p.report(n, invalid("this line has a control character").WithHint(`remove it, or escape it in double quotes, like "\x1b"`))
 			return false
 		}
 	}
@@ -105,7 +105,7 @@ func isControl(r rune) bool {
 	return r < ' ' && r != '\t' && r != '\n' || r >= 0x7f && r < 0xa0 && r != 0x85 || r == 0xfffe || r == 0xffff
 }
 
-const quoteHint = "if it is a text, put it in quotes"
+const quoteHint = "if it is a string, quote it"
 
 // reportSyntax reports an error of the YAML library without quoting the file. It returns the line at which the library stopped.
 func (p *parser) reportSyntax(err error) int {
@@ -115,7 +115,7 @@ func (p *parser) reportSyntax(err error) int {
 	}
 	e, ok := errors.AsType[*yaml.LoadError](err)
 	if !ok || e.Mark.Line == 0 {
-		p.report(0, invalid("not YAML").WithHint("save the file as text in UTF-8"))
+		p.report(0, invalid("invalid YAML").WithHint("save the file as UTF-8 text"))
 		return p.lines() + 1
 	}
 	stop, begin := p.skipped+e.Mark.Line, p.skipped+e.ContextMark.Line
@@ -126,21 +126,21 @@ func (p *parser) reportSyntax(err error) int {
 	case strings.HasPrefix(e.Message, "unknown anchor"):
 		p.report(line, invalid("an alias (*) has no anchor (&) above it").WithHint(quoteHint))
 	case strings.Contains(e.Message, "YAML tag"):
-		p.report(line, invalid("not YAML: a value begins with !").WithHint(quoteHint))
+		p.report(line, invalid("invalid YAML: a value begins with !").WithHint(quoteHint))
 	case strings.HasPrefix(strings.TrimLeft(text, " "), "\t") && !strings.Contains(e.ContextMsg, "flow"):
 		p.report(line, invalid("this line is indented with a tab").WithHint("indent with spaces"))
 	case strings.HasPrefix(text, "```"):
-		p.report(line, invalid("this line is a code fence of Markdown").WithHint("remove it"))
+		p.report(line, invalid("this line is a Markdown code fence").WithHint("remove it"))
 	case strings.Contains(p.line(max(line-1, 1))+text, ":\u00a0"):
-		p.report(line, invalid("a no-break space follows a colon, here or on the line before").WithHint("type an ordinary space"))
+		p.report(line, invalid("a non-breaking space follows a colon on this or the previous line").WithHint("use a regular space"))
 	case strings.Contains(e.ContextMsg, "quoted scalar"), strings.Contains(e.ContextMsg, "simple key"):
-		p.report(begin, invalid("not YAML: %s %s", e.Message, e.ContextMsg).WithHint("check the quotes and colons on this line"))
+		p.report(begin, invalid("invalid YAML: %s %s", e.Message, e.ContextMsg).WithHint("check the quotes and colons on this line"))
 	default:
 		message := e.Message
 		if e.ContextMark.Line > 0 && begin != line {
 			message += fmt.Sprintf(" %s that begins on line %d", e.ContextMsg, begin)
 		}
-		p.report(line, invalid("not YAML: %s", message).WithHint("check the indentation, brackets and quotes here and on the line before"))
+		p.report(line, invalid("invalid YAML: %s", message).WithHint("check the indentation, brackets and quotes on this and the previous line"))
 	}
 	return stop
 }
@@ -188,7 +188,7 @@ func (p *parser) merge(n *yaml.Node) bool {
 		case key.Tag == "!!merge":
 			merged = append(merged, value)
 		case repeated && key.Value == "kind":
-			p.report(key.Line, invalid("kind is already set on line %d", first).WithHint("put a line --- between two documents"))
+			p.report(key.Line, invalid("kind is already set on line %d", first).WithHint("separate documents with ---"))
 			return false
 		case repeated:
 			p.report(key.Line, invalid("%s is already set on line %d", showKey(key.Value), first).WithHint("remove one of them"))

@@ -20,7 +20,7 @@ func Read(ctx context.Context, files []client.File) (Fleet, error) {
 	budget := MaxSize
 	for _, file := range files {
 		if budget -= len(file.Text); budget < 0 {
-			return Fleet{}, Problems{{Position{File: file.Name}, invalid("the files are larger than %d MiB in all", MaxSize>>20)}}
+			return Fleet{}, Problems{{Position{File: file.Name}, invalid("the files exceed %d MiB in total", MaxSize>>20)}}
 		}
 	}
 
@@ -75,7 +75,7 @@ type definition struct{ kind, name string }
 func (r *reader) readDocument(root *yaml.Node) {
 	if line := sealedLine(root); line > 0 {
 		r.report(line, invalid("this document is still encrypted with SOPS").
-			WithHint("decrypt it first; the command line does so with the key in SOPS_AGE_KEY_FILE, if the file has its sops section"))
+			WithHint("decrypt it first; the CLI does so with the key in SOPS_AGE_KEY_FILE, if the file has its sops section"))
 		return
 	}
 	if err := r.detectForeign(root); err != nil {
@@ -129,11 +129,11 @@ func (r *reader) readKind(root *yaml.Node) (string, bool) {
 	}
 
 	kinds := slices.Sorted(maps.Keys(r.lists))
-	hint := "the kinds are " + strings.Join(kinds, ", ")
+	hint := "valid kinds are " + strings.Join(kinds, ", ")
 	switch {
 	case root.Kind != yaml.MappingNode:
 		r.report(root.Line, invalid("this is %s, not a document with a kind and a name", describe(root)).
-			WithHint("write each document as a mapping, with a line --- between two of them"))
+			WithHint("use a mapping for each document, separated by ---"))
 	case kind == nil || kind.Value == "":
 		r.report(root.Line, invalid("kind is missing").WithHint("%s", hint))
 	default:

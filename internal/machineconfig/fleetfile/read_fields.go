@@ -27,7 +27,7 @@ func (r *reader) readField(key, n *yaml.Node, v reflect.Value, path string) {
 // readValue fills v from n. Null leaves it empty. Mistakes are reported at line.
 func (r *reader) readValue(n *yaml.Node, v reflect.Value, path string, line int) {
 	if !strings.HasPrefix(n.Tag, "!!") || yamlnode.IsNull(n) && n.Anchor != "" {
-		r.report(line, invalid("%s begins with ! or &, which YAML takes for a tag or an anchor", path).WithHint(quoteHint))
+		r.report(line, invalid("%s begins with ! or &, which YAML parses as a tag or an anchor", path).WithHint(quoteHint))
 		return
 	}
 	if yamlnode.IsNull(n) {
@@ -78,13 +78,13 @@ func readScalar(n *yaml.Node, v reflect.Value) (want string) {
 		v.SetBool(on)
 	case reflect.String:
 		if n.Kind != yaml.ScalarNode {
-			return "a text"
+			return "a string"
 		}
 		v.SetString(textOf(n))
 	default:
 		number, err := strconv.ParseInt(n.Value, 10, v.Type().Bits())
 		if err != nil {
-			return "a whole number"
+			return "an integer"
 		}
 		v.SetInt(number)
 	}
@@ -98,7 +98,7 @@ func readSecretValue(n *yaml.Node, v *Value) (want string) {
 	case len(n.Content) == 2 && name != nil && name.Value != "" && !yamlnode.IsNull(name):
 		v.Secret = textOf(name)
 	default:
-		return "a text or {secret: NAME}"
+		return "a string or {secret: NAME}"
 	}
 	return ""
 }
@@ -125,7 +125,7 @@ func describe(n *yaml.Node) string {
 	case n.Tag == "!!float":
 		return "a fraction"
 	}
-	return "a text"
+	return "a string"
 }
 
 func (r *reader) readMapping(n *yaml.Node, v reflect.Value, path string, line int) {
@@ -159,7 +159,7 @@ func (r *reader) isBareWord(mapping, value *yaml.Node) bool {
 	return !strings.HasSuffix(strings.TrimRight(r.text[:offset], " \t\n"), ":")
 }
 
-var errBareWord = invalid("a word inside { } has no value").WithHint("put a text with commas in quotes, and a space after each colon")
+var errBareWord = invalid("a key inside { } has no value").WithHint("quote strings that contain commas, and put a space after each colon")
 
 // readStruct fills the fields of v. The mapping may also have the extra keys, which the caller reads.
 func (r *reader) readStruct(n *yaml.Node, v reflect.Value, path string, line int, extra ...string) {
@@ -208,7 +208,7 @@ func (r *reader) reportUnknown(key *yaml.Node, bare bool, path string, fields []
 		return nil
 	}
 	r.report(key.Line, invalid("unknown field %s%s", fleet.JoinFieldPath(path, showKey(key.Value)), didYouMean(near)).
-		WithHint("the fields here are %s", strings.Join(known, ", ")))
+		WithHint("valid fields are %s", strings.Join(known, ", ")))
 	return near
 }
 

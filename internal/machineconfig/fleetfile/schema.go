@@ -45,7 +45,7 @@ func Schema() []byte {
 
 // documentSchema selects a kind's schema with if and then. With oneOf, editors would report the mismatches with every other kind.
 func documentSchema() *jsonSchema {
-	kinds := &jsonSchema{Description: "kind of the document", Type: "string"}
+	kinds := &jsonSchema{Description: "document kind", Type: "string"}
 	root := &jsonSchema{
 		Dialect: "http://json-schema.org/draft-07/schema#", Title: "Talos Manager fleet",
 		Type:     []string{"object", "null"}, // a file may end with ---
@@ -158,34 +158,34 @@ func fieldTag(t reflect.Type, f structField) reflect.StructTag {
 
 // secretReference is a Value that is written as a mapping.
 type secretReference struct {
-	Secret string `json:"secret" doc:"a name in the values of a Secrets document; if none has it, the manager keeps the value that it has"`
+	Secret string `json:"secret" doc:"key in the values of a Secrets document; if not found, the manager keeps the current value"`
 }
 
 // schematicFields describes a Schematic with the fields that package imagefactory accepts.
 type schematicFields struct {
 	Header
 	Overlay struct {
-		Name    string          `json:"name,omitempty" doc:"name of the overlay, like rpi_generic"`
+		Name    string          `json:"name,omitempty" doc:"overlay name, like rpi_generic"`
 		Image   string          `json:"image,omitempty" doc:"image that contains it, like siderolabs/sbc-raspberrypi"`
-		Options map[string]YAML `json:"options,omitempty" doc:"options of the overlay"`
+		Options map[string]YAML `json:"options,omitempty" doc:"overlay options"`
 	} `json:"overlay,omitempty" doc:"support for a single-board computer"`
 	Customization struct {
 		SystemExtensions struct {
-			OfficialExtensions []string `json:"officialExtensions,omitempty" doc:"their names, like siderolabs/iscsi-tools"`
-		} `json:"systemExtensions,omitempty" doc:"system extensions from the image factory"`
-		ExtraKernelArgs              []string `json:"extraKernelArgs,omitempty" doc:"arguments for the kernel, like net.ifnames=0"`
-		Bootloader                   string   `json:"bootloader,omitempty" enum:"none,dual-boot,sd-boot,grub" doc:"bootloader of the image; absent or none: the factory chooses"`
-		EmbeddedMachineConfiguration string   `json:"embeddedMachineConfiguration,omitempty" doc:"machine config documents that the image contains"`
+			OfficialExtensions []string `json:"officialExtensions,omitempty" doc:"extension names, like siderolabs/iscsi-tools"`
+		} `json:"systemExtensions,omitempty" doc:"system extensions from the Image Factory"`
+		ExtraKernelArgs              []string `json:"extraKernelArgs,omitempty" doc:"kernel arguments, like net.ifnames=0"`
+		Bootloader                   string   `json:"bootloader,omitempty" enum:"none,dual-boot,sd-boot,grub" doc:"image bootloader; if omitted or none, the Image Factory chooses"`
+		EmbeddedMachineConfiguration string   `json:"embeddedMachineConfiguration,omitempty" doc:"machine config documents embedded in the image"`
 		Meta                         []struct {
-			Key   int    `json:"key" minimum:"0" doc:"number of the key, like 0x0a"`
-			Value string `json:"value" doc:"its value"`
+			Key   int    `json:"key" minimum:"0" doc:"numeric key, like 0x0a"`
+			Value string `json:"value" doc:"value of the key"`
 		} `json:"meta,omitempty" doc:"initial contents of the META partition"`
 		SecureBoot struct {
 			EnrollKeys                   string `json:"enrollKeys,omitempty" enum:"off,manual,if-safe,force" empty:"if-safe" doc:"when the image enrolls its keys in the firmware"`
 			IncludeWellKnownCertificates bool   `json:"includeWellKnownCertificates,omitempty" doc:"also include Microsoft's certificates"`
-		} `json:"secureboot,omitempty" doc:"settings of images for Secure Boot"`
+		} `json:"secureboot,omitempty" doc:"Secure Boot image settings"`
 		DiskImage struct {
-			SectorSize int `json:"sectorSize,omitempty" minimum:"0" doc:"bytes in a sector of the disk, like 4096"`
-		} `json:"diskImage,omitempty" doc:"settings of disk images"`
-	} `json:"customization,omitempty" doc:"what the image factory adds to the image"`
+			SectorSize int `json:"sectorSize,omitempty" minimum:"0" doc:"disk sector size in bytes, like 4096"`
+		} `json:"diskImage,omitempty" doc:"disk image settings"`
+	} `json:"customization,omitempty" doc:"what the Image Factory adds to the image"`
 }

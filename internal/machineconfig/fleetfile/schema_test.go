@@ -161,11 +161,11 @@ func isSecretSchema(schema any) bool {
 	return ok && slices.Equal(s.Required, []string{"secret"})
 }
 
-const referenceIntroduction = `# Fields of the fleet's files
+const referenceIntroduction = `# Configuration file reference
 
-This page lists the fields of each ` + "`kind`" + ` of document. Editors check and complete them with [the JSON schema](fleet.schema.json).
+This page lists the fields of each ` + "`kind`" + ` of document. Editors can validate and complete them with [the JSON schema](../fleet.schema.json).
 
-Required fields are bold. A secret is written ` + "`{secret: NAME}`" + `, and stands for a value of a [Secrets](#secrets) document.
+Required fields are bold. A secret reference, ` + "`{secret: NAME}`" + `, points to a value in a [Secrets](#secrets) document.
 
 <!-- Generated: go test ./internal/machineconfig/fleetfile -run TestTheSchemaAndTheReferenceAreCurrent -update -->
 `
@@ -175,7 +175,7 @@ func referencePage() []byte {
 	escape := strings.NewReplacer("|", `\|`, "*", `\*`, "<", `\<`, "$", `\$`).Replace
 	for _, kind := range append(root.Properties["kind"].Enum, "Patch") {
 		s := root.Definitions[kind]
-		page = fmt.Appendf(page, "\n## %s\n\n%s\n\n| Field | Value | Meaning |\n|---|---|---|\n", kind, s.Description)
+		page = fmt.Appendf(page, "\n## %s\n\n%s\n\n| Field | Type | Description |\n|---|---|---|\n", kind, s.Description)
 		walkSchema(s, "", func(path string, field *jsonSchema, required bool) {
 			name, meaning := "`"+path+"`", escape(field.Description)
 			if required {
@@ -200,12 +200,12 @@ func describeSchema(s *jsonSchema) string {
 	case len(s.Enum) > 0:
 		return "`" + strings.Join(s.Enum, "`, `") + "`"
 	case isSecretSchema(s):
-		return "text or secret"
+		return "string or secret"
 	case s.Items != nil:
 		return "list of " + describeSchema(s.Items)
 	case isMap:
 		return "map of " + describeSchema(element)
 	}
 	names := map[string]string{"<nil>": "YAML", "object": "mapping", "integer": "number", "boolean": "`true`, `false`"}
-	return cmp.Or(names[fmt.Sprint(s.Type)], "text")
+	return cmp.Or(names[fmt.Sprint(s.Type)], "string")
 }

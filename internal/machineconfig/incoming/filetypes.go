@@ -23,8 +23,8 @@ type fileType struct {
 }
 
 const (
-	expectConfigHint       = "name controlplane.yaml, worker.yaml or a patch"
-	expectSecretsHint      = "name the secrets bundle (secrets.yaml), or the machine config of a control plane"
+	expectConfigHint       = "specify controlplane.yaml, worker.yaml or a patch"
+	expectSecretsHint      = "specify the secrets bundle (secrets.yaml), or the machine config of a control plane"
 	talosconfigDescription = "a talosconfig"
 )
 
@@ -35,66 +35,66 @@ var opaqueTypes = []fileType{
 	{description: "encrypted with talm", hint: "decrypt it first: talm init --decrypt", matchText: matchSubstring("ENC[AGE,data:")},
 	{description: "encrypted with age", hint: "decrypt it first: age -d -i KEYFILE FILE", matchText: matchPrefix("-----BEGIN AGE ENCRYPTED FILE-----", "age-encryption.org/")},
 	{description: "encrypted with ansible-vault", hint: "decrypt it first: ansible-vault view FILE", matchText: matchPrefix("$ANSIBLE_VAULT;")},
-	{description: "a file with values that ansible-vault encrypted", hint: "write the plain values into it: ansible-vault decrypt reads one from stdin", matchText: regexp.MustCompile(`!vault\s*\|`).MatchString},
+	{description: "a file with values encrypted by ansible-vault", hint: "replace them with plaintext: ansible-vault decrypt reads one from stdin", matchText: regexp.MustCompile(`!vault\s*\|`).MatchString},
 	{description: "encrypted with GPG", hint: "decrypt it first: gpg -d FILE", matchText: matchPrefix("-----BEGIN PGP MESSAGE-----")},
 	{description: "encrypted with git-crypt", hint: "decrypt it first: git-crypt unlock", matchText: matchPrefix("\x00GITCRYPT\x00")},
-	{description: "a placeholder of Git LFS", hint: "fetch the file itself first: git lfs pull", matchText: matchPrefix("version https://git-lfs.github.com/")},
-	{description: "a zip archive", hint: "unpack it first, and name one of its files: unzip FILE", matchText: matchPrefix("PK\x03\x04")},
+	{description: "a Git LFS pointer", hint: "fetch the file itself first: git lfs pull", matchText: matchPrefix("version https://git-lfs.github.com/")},
+	{description: "a zip archive", hint: "unpack it first, and specify one of its files: unzip FILE", matchText: matchPrefix("PK\x03\x04")},
 	{description: "compressed with gzip", hint: "unpack it first: gzip -dc FILE", matchText: matchPrefix("\x1f\x8b")},
 	{description: "compressed with zstd", hint: "unpack it first: zstd -dc FILE", matchText: matchPrefix("\x28\xb5\x2f\xfd")},
-	{description: "a file that Pulumi left the secrets out of", hint: "write it again: pulumi stack output NAME --json --show-secrets", matchText: matchSubstring("1b47061264138c4ac30d75fd1eb44270")},
-	{description: "a file with conflicts of a Git merge", hint: "settle them first: git diff lists them", matchText: regexp.MustCompile(`(?m)^<<<<<<< \S`).MatchString},
+	{description: "Pulumi output without secrets", hint: "export it again: pulumi stack output NAME --json --show-secrets", matchText: matchSubstring("1b47061264138c4ac30d75fd1eb44270")},
+	{description: "a file with Git merge conflicts", hint: "resolve them first: git diff lists them", matchText: regexp.MustCompile(`(?m)^<<<<<<< \S`).MatchString},
 }
 
 // nonTalosTextTypes are also recognized by their text. They are not YAML, or mean nothing to Talos.
 var nonTalosTextTypes = []fileType{
-	{description: "for cloud-init, which Talos has not", hint: "write its settings as a patch: talos-manager recipe list shows patches for common needs", secretsHint: expectSecretsHint, matchText: regexp.MustCompile(`^\s*#cloud-config\b`).MatchString},
+	{description: "for cloud-init, which Talos does not support", hint: "convert it to a patch: talos-manager recipe list shows common patches", secretsHint: expectSecretsHint, matchText: regexp.MustCompile(`^\s*#cloud-config\b`).MatchString},
 	{
-		description: "a shell script", hint: "name the YAML file that it writes", secretsHint: expectSecretsHint,
+		description: "a shell script", hint: "specify the YAML file that it writes", secretsHint: expectSecretsHint,
 		matchText: regexp.MustCompile(`^\s*(#!/\S*(sh|env)\b|(\S*[$%#] )?(cat|tee)\b[^\n]*<<)`).MatchString,
 	},
-	{description: "output of Terraform for people", hint: "write it for programs: terraform output -json > FILE", matchText: regexp.MustCompile(`(?m)^\s*("?\w+"? = (\{|<sensitive>|<<-?EOT)|<sensitive>|\(sensitive value\))\s*$|^\{\n\s*"\w+" = `).MatchString},
+	{description: "human-readable Terraform output", hint: "export it as JSON: terraform output -json > FILE", matchText: regexp.MustCompile(`(?m)^\s*("?\w+"? = (\{|<sensitive>|<<-?EOT)|<sensitive>|\(sensitive value\))\s*$|^\{\n\s*"\w+" = `).MatchString},
 	{
-		description: "the source of a Terraform module", hint: "give what it makes: terraform output -json", matchText: regexp.MustCompile(`(?m)^(resource|data|module|provider|output|variable)\s+"[\w-]+"(\s+"[\w-]+")?\s*\{`).MatchString,
+		description: "the source of a Terraform module", hint: "pass its output: terraform output -json", matchText: regexp.MustCompile(`(?m)^(resource|data|module|provider|output|variable)\s+"[\w-]+"(\s+"[\w-]+")?\s*\{`).MatchString,
 	},
 	{
-		description: "a certificate or key by itself", hint: expectConfigHint, secretsHint: "name the secrets bundle; of the PKI folder of a kubeadm cluster, talos-manager secrets generate --from-kubernetes-pki makes one",
+		description: "a standalone certificate or key", hint: expectConfigHint, secretsHint: "specify the secrets bundle; talos-manager secrets generate --from-kubernetes-pki creates one from a kubeadm PKI directory",
 		matchText: regexp.MustCompile(`^\s*-----BEGIN [A-Z0-9 ]+-----`).MatchString,
 	},
-	{description: "a template that was not filled in: it has {{ }}", hint: "fill it in first, for example with helm template; in patches, variables are written as ${name}", matchText: isUnrenderedTemplate, checkAlways: true},
+	{description: "an unrendered template: it contains {{ }}", hint: "render it first, for example with helm template; patches use ${name} for variables", matchText: isUnrenderedTemplate, checkAlways: true},
 }
 
 // nonTalosYAMLTypes are recognized by the keys of their documents.
 var nonTalosYAMLTypes = []fileType{
 	{description: "a kubeconfig", hint: expectConfigHint, secretsHint: expectSecretsHint, matchDocs: firstDocHas("clusters", "contexts", "users")},
-	{description: talosconfigDescription, hint: expectConfigHint, secretsHint: expectSecretsHint + ". A talosconfig has one client's key only", matchDocs: firstDocHas("contexts")},
+	{description: talosconfigDescription, hint: expectConfigHint, secretsHint: expectSecretsHint + ". A talosconfig contains only one client's key", matchDocs: firstDocHas("contexts")},
 	{
-		description: "a topf.yaml", hint: "run topf render, and name a file that it writes into output/",
-		secretsHint: "name the decrypted secrets.yaml beside it, or the file of a control plane that topf render writes into output/", matchDocs: firstDocHas("clusterEndpoint", "nodes"),
+		description: "a topf.yaml", hint: "run topf render, and specify a file that it writes into output/",
+		secretsHint: "specify the decrypted secrets.yaml next to it, or a control plane file that topf render writes to output/", matchDocs: firstDocHas("clusterEndpoint", "nodes"),
 	},
 	{
-		description: "a talconfig.yaml of talhelper", hint: "run talhelper genconfig, and name a file that it writes into clusterconfig/",
-		secretsHint: "name talsecret.yaml, or the decrypted talsecret.sops.yaml", matchDocs: firstDocHas("clusterName", "nodes"),
+		description: "a talhelper talconfig.yaml", hint: "run talhelper genconfig, and specify a file that it writes into clusterconfig/",
+		secretsHint: "specify talsecret.yaml, or the decrypted talsecret.sops.yaml", matchDocs: firstDocHas("clusterName", "nodes"),
 	},
-	{description: "a file of environment variables, such as talenv.yaml of talhelper", hint: "run talhelper genconfig, which fills them in, and name a file in clusterconfig/", secretsHint: expectSecretsHint, matchDocs: isEnvFile},
+	{description: "an environment file, such as talhelper's talenv.yaml", hint: "run talhelper genconfig, which fills them in, and specify a file in clusterconfig/", secretsHint: expectSecretsHint, matchDocs: isEnvFile},
 	{
-		description: "a cluster template of Omni", hint: "give one of its patches: what is below inline:, or the file after file:", secretsHint: expectSecretsHint,
+		description: "an Omni cluster template", hint: "pass one of its patches: the content of inline:, or the file in file:", secretsHint: expectSecretsHint,
 		matchDocs: matchAPIVersion("", "Cluster", "ControlPlane", "Workers", "Machine"),
 	},
 	{
-		description: "a resource of Cluster API", hint: "give one of its patches: the list below configPatches:, or a text below strategicPatches:",
-		secretsHint: "write the bundle of the cluster to a file: kubectl get secret CLUSTER-talos -o yaml > secrets.yaml", matchDocs: matchAPIVersion("cluster.x-k8s.io"),
+		description: "a Cluster API resource", hint: "pass one of its patches: the list under configPatches:, or a string under strategicPatches:",
+		secretsHint: "save the cluster's bundle to a file: kubectl get secret CLUSTER-talos -o yaml > secrets.yaml", matchDocs: matchAPIVersion("cluster.x-k8s.io"),
 	},
 	{description: "a kustomization.yaml", hint: "build it first: kubectl kustomize .", secretsHint: expectSecretsHint, matchDocs: matchAPIVersion("kustomize.config.k8s.io")},
-	{description: "a config of kubeadm", hint: "write its settings as fields of Talos, below cluster:", secretsHint: "make a bundle of its PKI folder: talos-manager secrets generate --from-kubernetes-pki /etc/kubernetes/pki", matchDocs: matchAPIVersion("kubeadm.k8s.io")},
-	{description: "a file for Kubernetes' audit log", hint: "put its fields below cluster.apiServer.auditPolicy", secretsHint: expectSecretsHint, matchDocs: matchAPIVersion("audit.k8s.io")},
-	{description: "a config of a part of Kubernetes", hint: "put its fields where Talos takes them, such as machine.kubelet.extraConfig", secretsHint: expectSecretsHint, matchDocs: matchAPIVersion(".config.k8s.io")},
+	{description: "a kubeadm config", hint: "convert its settings to Talos fields under cluster:", secretsHint: "create a bundle from its PKI directory: talos-manager secrets generate --from-kubernetes-pki /etc/kubernetes/pki", matchDocs: matchAPIVersion("kubeadm.k8s.io")},
+	{description: "a Kubernetes audit policy", hint: "put its fields under cluster.apiServer.auditPolicy", secretsHint: expectSecretsHint, matchDocs: matchAPIVersion("audit.k8s.io")},
+	{description: "a Kubernetes component config", hint: "put its fields where Talos expects them, such as machine.kubelet.extraConfig", secretsHint: expectSecretsHint, matchDocs: matchAPIVersion(".config.k8s.io")},
 	{description: "a Kubernetes manifest", hint: "apply it to the cluster: kubectl apply -f FILE", secretsHint: expectSecretsHint, matchDocs: matchAPIVersion("/", "")},
-	{description: "a Compose file of Docker", hint: "make Kubernetes manifests of it: kompose convert -f FILE", secretsHint: expectSecretsHint, matchDocs: firstDocHas("services")},
-	{description: "a netplan file", hint: "write the addresses as a patch: talos-manager recipe list shows one", secretsHint: expectSecretsHint, matchDocs: func(docs []*yaml.Node) bool {
+	{description: "a Docker Compose file", hint: "convert it to Kubernetes manifests: kompose convert -f FILE", secretsHint: expectSecretsHint, matchDocs: firstDocHas("services")},
+	{description: "a netplan file", hint: "set the addresses in a patch: talos-manager recipe list shows one", secretsHint: expectSecretsHint, matchDocs: func(docs []*yaml.Node) bool {
 		return yamlnode.Get(docs[0], "network", "ethernets") != nil || hasKeys(docs[0], "ethernets")
 	}},
-	{description: "a schematic", hint: "talos-manager schematic --help says what takes it", secretsHint: expectSecretsHint, matchDocs: firstDocHas("customization")},
+	{description: "a schematic", hint: "see talos-manager schematic --help", secretsHint: expectSecretsHint, matchDocs: firstDocHas("customization")},
 }
 
 // CheckConfigFileType returns an error that identifies raw if it is a known type of file other than a usable machine config or
@@ -117,8 +117,8 @@ func checkSecretsReadable(text string) error {
 		}
 	}
 	if strings.Contains(text, "[secret]") || strings.Contains(text, "W3NlY3JldF0=") {
-		return fleet.Errorf(fleet.Invalid, "the secrets were taken out of it").
-			WithHint("write it again with them: commands of talos-manager have --show-secrets for it, those of Pulumi --show-secrets")
+		return fleet.Errorf(fleet.Invalid, "its secrets are redacted").
+			WithHint("export it again with --show-secrets, in talos-manager or Pulumi")
 	}
 	return nil
 }
@@ -133,7 +133,7 @@ func checkFileType(raw []byte, wantSecrets bool) error {
 
 	for i, line := range strings.Split(text, "\n") {
 		if !utf8.ValidString(line) {
-			return fleet.Errorf(fleet.Invalid, "line %d has a letter that is not in UTF-8", i+1).WithLocations(fleet.PatchLocation{Line: i + 1, Column: 1, Reason: "a letter that is not in UTF-8"}).
+			return fleet.Errorf(fleet.Invalid, "line %d is not valid UTF-8", i+1).WithLocations(fleet.PatchLocation{Line: i + 1, Column: 1, Reason: "invalid UTF-8 character"}).
 				WithHint("save it as UTF-8 in your editor, or: iconv -f WINDOWS-1252 -t UTF-8 FILE")
 		}
 	}
@@ -158,8 +158,8 @@ func checkFileType(raw []byte, wantSecrets bool) error {
 		return checkCurlyQuotes(docs)
 	}
 	if bundle, _ := toSecretsBundle(docs[0]); !wantSecrets && (bundle != nil || hasKeys(docs[0], "certs", "secrets")) {
-		return fleet.Errorf(fleet.Invalid, "it is a secrets bundle, and no machine config or patch").
-			WithHint("%s makes machine configs of it", fleet.Command("config generate", fleet.NamePlaceholder, "ENDPOINT", "--with-secrets", "FILE"))
+		return fleet.Errorf(fleet.Invalid, "it is a secrets bundle, not a machine config or patch").
+			WithHint("%s generates machine configs from it", fleet.Command("config generate", fleet.NamePlaceholder, "ENDPOINT", "--with-secrets", "FILE"))
 	}
 
 	for _, ft := range nonTalosYAMLTypes {
@@ -176,7 +176,7 @@ func (t *fileType) toError(wantSecrets bool) error {
 		hint = t.secretsHint
 	}
 	if !wantSecrets && t.matchDocs != nil {
-		return fleet.Errorf(fleet.Invalid, "it is %s, and no machine config or patch", t.description).WithHint("%s", hint)
+		return fleet.Errorf(fleet.Invalid, "it is %s, not a machine config or patch", t.description).WithHint("%s", hint)
 	}
 	return fleet.Errorf(fleet.Invalid, "it is %s", t.description).WithHint("%s", hint)
 }
@@ -192,14 +192,14 @@ func looksLikeTalos(docs []*yaml.Node) bool {
 func multipleConfigsError(found []embeddedConfig) error {
 	switch {
 	case found[0].node != "":
-		return fleet.Errorf(fleet.Invalid, "it holds the machine configs of %d nodes", len(found)).
-			WithHint("write one of them: talosctl --nodes %s get machineconfig v1alpha1 -o yaml", found[0].node)
+		return fleet.Errorf(fleet.Invalid, "it contains the machine configs of %d nodes", len(found)).
+			WithHint("export one of them: talosctl --nodes %s get machineconfig v1alpha1 -o yaml", found[0].node)
 	case found[0].id != "":
-		return fleet.Errorf(fleet.Invalid, "it holds %d patches of Omni", len(found)).
-			WithHint("give them one by one: omnictl get configpatch %s -o yaml", found[0].id)
+		return fleet.Errorf(fleet.Invalid, "it contains %d Omni patches", len(found)).
+			WithHint("pass them one at a time: omnictl get configpatch %s -o yaml", found[0].id)
 	}
-	return fleet.Errorf(fleet.Invalid, "it holds %d machine configs", len(found)).
-		WithHint("write one of them: talosctl --nodes NODE get machineconfig v1alpha1 -o yaml, or terraform output -raw NAME")
+	return fleet.Errorf(fleet.Invalid, "it contains %d machine configs", len(found)).
+		WithHint("export one of them: talosctl --nodes NODE get machineconfig v1alpha1 -o yaml, or terraform output -raw NAME")
 }
 
 // firstDocHas returns a matcher for files whose first document has all the keys.
@@ -278,6 +278,6 @@ func checkCurlyQuotes(docs []*yaml.Node) error {
 	if found == nil {
 		return nil
 	}
-	return fleet.ErrorAt(fleet.PatchLocation{Line: found.Line, Column: found.Column, Reason: "a word processor made the quotation marks round: YAML takes them for a part of the value"}).
-		WithHint(`write " instead`)
+	return fleet.ErrorAt(fleet.PatchLocation{Line: found.Line, Column: found.Column, Reason: "curly quotes: YAML treats them as part of the value"}).
+		WithHint(`use " instead`)
 }

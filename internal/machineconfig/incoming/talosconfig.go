@@ -83,7 +83,7 @@ func talosconfigFromTerraform(n *yaml.Node) string {
 
 // NotTalosconfigError returns an error that identifies a text that is not a talosconfig, and names the file to use instead.
 func NotTalosconfigError(raw []byte) error {
-	const instead = "give the file that talosctl uses: ~/.talos/config, or what $TALOSCONFIG names"
+	const instead = "pass the file that talosctl uses: ~/.talos/config or $TALOSCONFIG"
 	text := string(Normalize(raw))
 	if err := checkSecretsReadable(text); err != nil {
 		return err
@@ -91,21 +91,21 @@ func NotTalosconfigError(raw []byte) error {
 	docs, err := parseYAMLOrJSON(text)
 	if err == nil && len(docs) > 0 && docs[0].Kind == yaml.MappingNode {
 		if bundles, configs := FindSecrets(raw); len(bundles)+len(configs) > 0 {
-			return fleet.Errorf(fleet.Invalid, "it holds the secrets of a cluster, and no talosconfig").WithHint("they do without one: --secrets @FILE in place of --talosconfig FILE")
+			return fleet.Errorf(fleet.Invalid, "it contains cluster secrets, not a talosconfig").WithHint("use --secrets @FILE instead of --talosconfig FILE")
 		}
 		for _, ft := range nonTalosYAMLTypes {
 			if ft.description != talosconfigDescription && ft.matchDocs(docs) {
-				return fleet.Errorf(fleet.Invalid, "it is %s, and no talosconfig", ft.description).WithHint(instead)
+				return fleet.Errorf(fleet.Invalid, "it is %s, not a talosconfig", ft.description).WithHint(instead)
 			}
 		}
 	}
 	for _, ft := range nonTalosTextTypes {
 		if ft.matchText(text) {
-			return fleet.Errorf(fleet.Invalid, "it is %s, and no talosconfig", ft.description).WithHint(instead)
+			return fleet.Errorf(fleet.Invalid, "it is %s, not a talosconfig", ft.description).WithHint(instead)
 		}
 	}
 	if err := CheckSyntax([]byte(text)); err != nil {
 		return err
 	}
-	return fleet.Errorf(fleet.Invalid, "it is no talosconfig, or holds no cluster").WithHint(instead)
+	return fleet.Errorf(fleet.Invalid, "it is not a talosconfig, or has no cluster").WithHint(instead)
 }

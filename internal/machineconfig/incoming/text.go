@@ -187,8 +187,8 @@ func CheckSyntax(text []byte) error {
 		return nil
 	}
 	reason, _, _ := strings.Cut(e.Message, " '") // the name of an anchor may be a part of a secret
-	return fleet.Errorf(fleet.Invalid, "line %d is no YAML: %s", e.Mark.Line, reason).
-		WithHint("look there and at the line before for a tab, a missing quote or text that was copied along")
+	return fleet.Errorf(fleet.Invalid, "invalid YAML on line %d: %s", e.Mark.Line, reason).
+		WithHint("check this and the previous line for a tab, a missing quote or stray text")
 }
 
 func parseJSONStream(text string) (docs []*yaml.Node, err error) {

@@ -9,7 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 )
 
-const apiServerFailure = "kube-apiserver would never start"
+const apiServerFailure = "kube-apiserver would fail to start"
 
 // checkAPIServer checks the files that Talos writes for kube-apiserver. If an argument replaces one of these files, only Talos'
 // decoding of it is checked.
@@ -69,7 +69,7 @@ func checkAuditPolicy(policy value) {
 
 	policy.get("apiVersion").requireOneOf("audit.k8s.io/v1")
 	policy.get("kind").checkOneOf("Policy")
-	policy.get("rules").require("write rules: [{level: None}] to log nothing")
+	policy.get("rules").require("set rules: [{level: None}] to log nothing")
 	stages(policy)
 	for _, rule := range policy.get("rules").items() {
 		rule.get("level").requireOneOf("None", "Metadata", "Request", "RequestResponse")
@@ -77,20 +77,20 @@ func checkAuditPolicy(policy value) {
 
 		urls := rule.get("nonResourceURLs")
 		if len(urls.items()) > 0 && (!rule.get("resources").isEmpty() || !rule.get("namespaces").isEmpty()) {
-			urls.reject("is in one rule with resources or namespaces", "write two rules")
+			urls.reject("cannot share a rule with resources or namespaces", "use two rules")
 		}
 		for _, url := range urls.stringItems() {
 			if url != "*" && (!strings.HasPrefix(url, "/") || strings.Contains(url[:len(url)-1], "*")) {
-				urls.reject(fmt.Sprintf("cannot have %q", url), "write a path that begins with a slash, with a star only at its end")
+				urls.reject(fmt.Sprintf("cannot have %q", url), "use a path that begins with a slash, with * only at the end")
 			}
 		}
 
 		for _, resources := range rule.get("resources").items() {
 			if group := resources.get("group"); !group.isEmpty() && !group.equals("*") {
-				group.checkWith(validation.IsDNS1123Subdomain, `write the API group without a version, such as apps, or "" for the core group`)
+				group.checkWith(validation.IsDNS1123Subdomain, `specify the API group without a version, such as apps, or "" for the core group`)
 			}
 			if !resources.get("resourceNames").isEmpty() {
-				resources.get("resources").require("name the resources that resourceNames is about")
+				resources.get("resources").require("list the resources that resourceNames applies to")
 			}
 		}
 	}
@@ -108,7 +108,7 @@ func checkPodSecurity(settings value) {
 		settings.get("defaults", mode).checkOneOf("privileged", "baseline", "restricted")
 		version := settings.get("defaults", mode+"-version")
 		if text, ok := version.text(); ok && text != "" && !policyVersion.MatchString(text) {
-			version.reject(fmt.Sprintf("cannot be %q", text), "write latest, or a minor version such as v1.34")
+			version.reject(fmt.Sprintf("cannot be %q", text), "use latest, or a minor version such as v1.34")
 		}
 	}
 
@@ -117,13 +117,13 @@ func checkPodSecurity(settings value) {
 		exemptions.get(list).checkUnique()
 	}
 	for _, namespace := range exemptions.get("namespaces").items() {
-		namespace.checkWith(validation.IsDNS1123Label, "write the whole name of one namespace for each item")
+		namespace.checkWith(validation.IsDNS1123Label, "specify one full namespace name per item")
 	}
 }
 
 // checkAuthorizerWebhook follows ValidateWebhookConfiguration in k8s.io/apiserver.
 func checkAuthorizerWebhook(webhook value) {
-	webhook.get("timeout").require("write timeout: 3s")
+	webhook.get("timeout").require("set timeout: 3s")
 	webhook.get("timeout").checkDurationRange(time.Nanosecond, 30*time.Second)
 	webhook.get("subjectAccessReviewVersion").requireOneOf("v1", "v1beta1")
 	webhook.get("failurePolicy").requireOneOf("NoOpinion", "Deny")
@@ -134,7 +134,7 @@ func checkAuthorizerWebhook(webhook value) {
 	connection := webhook.get("connectionInfo")
 	connection.get("type").requireOneOf("InClusterConfig", "KubeConfigFile")
 	if connection.get("type").equals("KubeConfigFile") {
-		connection.get("kubeConfigFile").require("write the absolute path of the file in the pod of kube-apiserver")
+		connection.get("kubeConfigFile").require("specify the file's absolute path in the kube-apiserver pod")
 	}
 }
 
@@ -143,26 +143,26 @@ func checkAuthentication(settings value) {
 	settings.get("jwt").checkUnique("issuer", "url")
 	for _, jwt := range settings.get("jwt").items() {
 		url, audiences := jwt.get("issuer", "url"), jwt.get("issuer", "audiences")
-		url.require("write the https address of the issuer")
+		url.require("specify the issuer's https URL")
 		if text, ok := url.text(); ok && text != "" && !strings.HasPrefix(strings.ToLower(text), "https:") {
-			url.reject("is not an https address", "write the issuer as its tokens name it, with https://")
+			url.reject("is not an https URL", "specify the issuer as it appears in its tokens, with https://")
 		}
-		audiences.require("write the client ID that the tokens are for")
+		audiences.require("specify the tokens' client ID")
 		if len(audiences.items()) > 1 {
 			jwt.get("issuer", "audienceMatchPolicy").requireOneOf("MatchAny")
 		}
 
 		username := jwt.get("claimMappings", "username")
 		if username.get("expression").isEmpty() {
-			username.get("claim").require(`write claim: sub and prefix: "" below username, or an expression`)
+			username.get("claim").require(`set claim: sub and prefix: "" under username, or an expression`)
 		}
 		for _, mapping := range []value{username, jwt.get("claimMappings", "groups")} {
 			switch claim := mapping.get("claim"); {
 			case !isString(claim) || claim.isEmpty():
 			case !mapping.get("expression").isEmpty():
-				mapping.reject("has both claim and expression", "leave one of the two out")
+				mapping.reject("has both claim and expression", "remove one of them")
 			case mapping.get("prefix").raw == nil:
-				claim.reject("has no prefix", `write prefix: "" beside it if you want none`)
+				claim.reject("has no prefix", `add prefix: "" for no prefix`)
 			}
 		}
 	}

@@ -7,17 +7,17 @@ func (ck *checker) checkCredentialProviders() {
 		return
 	}
 	failure := neverStartsMessage("the kubelet")
-	root := ck.newFile("configuration of the credential providers", c.Configuration(), failure)
+	root := ck.newFile("credential provider configuration", c.Configuration(), failure)
 	ck.talosDecoder(failure).decode(root, "kubelet.CredentialProviderConfig")
 
 	versions := func(group string) []string { return []string{group + "/v1", group + "/v1beta1", group + "/v1alpha1"} }
 	root.get("apiVersion").requireOneOf(versions("kubelet.config.k8s.io")...)
 	root.get("kind").requireOneOf("CredentialProviderConfig")
-	root.get("providers").require("list at least one provider, or leave the whole configuration out")
+	root.get("providers").require("list at least one provider, or remove the configuration")
 	for _, provider := range root.get("providers").items() {
-		provider.get("name").require("write the name of the program that a system extension brings, such as ecr-credential-provider")
+		provider.get("name").require("specify the binary that a system extension provides, such as ecr-credential-provider")
 		provider.get("apiVersion").requireOneOf(versions("credentialprovider.kubelet.k8s.io")...)
 		provider.get("matchImages").require("list the registries that the provider is for")
-		provider.get("defaultCacheDuration").require("write defaultCacheDuration: 12h")
+		provider.get("defaultCacheDuration").require("set defaultCacheDuration: 12h")
 	}
 }

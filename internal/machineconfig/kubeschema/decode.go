@@ -46,7 +46,7 @@ func (d decoder) walk(v value, typ string) {
 
 	if item, isList := strings.CutPrefix(typ, "[]"); isList {
 		if _, ok := v.raw.([]any); !ok {
-			d.reportWrongType(v, "a list", "write each item on a line of its own that begins with a dash, also a single one")
+			d.reportWrongType(v, "a list", "start each item on its own line with a dash, even a single item")
 		}
 		for _, i := range v.items() {
 			d.walk(i, item)
@@ -76,7 +76,7 @@ func (d decoder) reportWrongType(v value, want, hint string) {
 }
 
 func (d decoder) mapHint(typ string) string {
-	hint := "write lines of the form key: value below it"
+	hint := "add key: value lines under it"
 	if names := loadFieldTable().fieldNames(typ, d.minor); 0 < len(names) && len(names) <= 6 {
 		hint += ", with the keys " + fleet.JoinOr(names)
 	}
@@ -89,10 +89,10 @@ func (d decoder) reportUnknownField(v value, owner, name string) {
 	case len(other) == 0:
 		hint = d.unknownFieldHint(owner, name)
 	case other[0].first > d.minor:
-		text = "is a field of " + d.releaseName(other[0].first) + " and newer"
-		hint = "leave it out, or upgrade " + d.productName() + " first"
+		text = "exists only in " + d.releaseName(other[0].first) + " and newer"
+		hint = "remove it, or upgrade " + d.productName() + " first"
 	default:
-		text, hint = "is a field of "+d.releaseName(other[0].last)+" and older", "leave it out"
+		text, hint = "exists only in "+d.releaseName(other[0].last)+" and older", "remove it"
 	}
 
 	if d.onUnknownField != "" {
@@ -124,7 +124,7 @@ func (d decoder) unknownFieldHint(owner, name string) string {
 		name = cmp.Or(flagFields[strings.TrimLeft(name, "-")], name)
 	}
 	if i := slices.IndexFunc(names, func(n string) bool { return normalizeName(n) == normalizeName(name) }); i >= 0 {
-		return "write " + names[i]
+		return "use " + names[i]
 	}
 	if hint := misplacedKubeletHints[normalizeName(name)]; hint != "" && owner == kubeletType {
 		return hint
@@ -133,18 +133,18 @@ func (d decoder) unknownFieldHint(owner, name string) string {
 	_, last, _ := cutLastDot(name)
 	if paths := loadFieldTable().findPaths(d.root, last, d.minor); len(paths) == 1 {
 		if parent, _, nested := cutLastDot(paths[0]); nested {
-			return "write it on a line of its own below " + parent
+			return "move it to its own line under " + parent
 		}
-		return "write " + paths[0] + " at the top level of this configuration"
+		return "set " + paths[0] + " at the top level of this configuration"
 	}
 	if near := closestName(name, names); near != "" {
-		return "write " + near
+		return "use " + near
 	}
 	if len(names) <= 8 {
-		return "write " + fleet.JoinOr(names)
+		return "use " + fleet.JoinOr(names)
 	}
 	_, kind, _ := cutLastDot(owner)
-	return "leave it out, or look the name up under " + kind + " in the reference of Kubernetes"
+	return "remove it, or look up the name under " + kind + " in the Kubernetes reference"
 }
 
 func cutLastDot(path string) (before, after string, found bool) {

@@ -18,7 +18,7 @@ import (
 
 const (
 	kubeletType    = "kubelet.KubeletConfiguration"
-	kubeletSubject = "configuration of the kubelet"
+	kubeletSubject = "kubelet configuration"
 )
 
 func (ck *checker) checkKubelet() {
@@ -33,7 +33,7 @@ func (ck *checker) checkKubelet() {
 
 	root := ck.newFile(kubeletSubject, content, neverStartsMessage("the kubelet"))
 	before := len(ck.faults)
-	ck.talosDecoder("Talos cannot read it, and starts no kubelet on a new node or after a reboot").strict().decode(root, kubeletType)
+	ck.talosDecoder("Talos cannot parse it, so the kubelet would not start on a new node or after a reboot").strict().decode(root, kubeletType)
 	program := ck.programDecoder("the kubelet", c.Image(), "")
 	if len(ck.faults) == before { // Talos passes on fields that an older kubelet lacks
 		program.decode(root, kubeletType)
@@ -63,27 +63,27 @@ func (ck *checker) checkKubelet() {
 func (s kubeletSettings) warnOfTalosConflicts() {
 	for _, name := range []string{"staticPodURL", "containerRuntimeEndpoint"} {
 		if v := s.root.get(name); !v.isEmpty() && !v.equals("unix://"+constants.CRIContainerdAddress) {
-			v.warn("is overwritten by Talos", "leave it out")
+			v.warn("is overwritten by Talos", "remove it")
 		}
 	}
 
 	port := s.get("healthzPort")
 	if n, ok := port.integer(); ok && n != 10248 { // HealthFunc in system/services/kubelet.go
-		port.report("is not 10248, where Talos checks the kubelet's health", "the node would never count as healthy", "leave it out", true)
+		port.report("is not 10248, where Talos checks the kubelet's health", "the node would never become healthy", "remove it", true)
 	}
 	if fail := s.get("failSwapOn"); fail.equals(true) && len(s.root.file.config.SwapVolumeConfigs()) > 0 {
-		fail.report("is true beside a SwapVolumeConfig", "the kubelet does not start once swap is on", "leave it out: Talos sets it to false", true)
+		fail.report("is true with a SwapVolumeConfig", "the kubelet does not start once swap is enabled", "remove it: Talos sets it to false", true)
 	}
 }
 
 // misplacedKubeletHints covers settings that users wrongly put in the kubelet's configuration. Keys are normalized names.
 var misplacedKubeletHints = map[string]string{
-	"extraargs":     "move it one level up, beside the configuration",
-	"extramounts":   "move it one level up, beside the configuration",
-	"image":         "move it one level up, beside the configuration",
-	"nodeip":        "the subnets of the node's address go to machine.kubelet.nodeIP, since Talos 1.14 to nodeIP of KubeNodeConfig",
-	"nodelabels":    "labels go to machine.nodeLabels, since Talos 1.14 to labels of KubeNodeConfig",
-	"cloudprovider": "it is an argument only: write cloud-provider below extraArgs",
+	"extraargs":     "move it one level up, next to the configuration",
+	"extramounts":   "move it one level up, next to the configuration",
+	"image":         "move it one level up, next to the configuration",
+	"nodeip":        "set node IP subnets in machine.kubelet.nodeIP, or in nodeIP of KubeNodeConfig since Talos 1.14",
+	"nodelabels":    "set labels in machine.nodeLabels, or in labels of KubeNodeConfig since Talos 1.14",
+	"cloudprovider": "this is only a flag: set cloud-provider under extraArgs",
 }
 
 func (s kubeletSettings) checkRanges() {
@@ -104,11 +104,11 @@ func (s kubeletSettings) checkRanges() {
 
 	factor := s.get("memoryThrottlingFactor")
 	if f, ok := factor.number(); ok && (f <= 0 || f > 1) {
-		factor.reject(fmt.Sprintf("cannot be %v", f), "write a number above 0 and up to 1, such as 0.9")
+		factor.reject(fmt.Sprintf("cannot be %v", f), "use a number above 0 and up to 1, such as 0.9")
 	}
 	ids := s.get("userNamespaces").get("idsPerPod")
 	if n, ok := ids.integer(); ok && (n <= 0 || n%(1<<16) != 0 || n >= 1<<32) {
-		ids.reject(fmt.Sprintf("cannot be %d", n), "write a multiple of 65536 that is below 4294967296")
+		ids.reject(fmt.Sprintf("cannot be %d", n), "use a multiple of 65536 that is below 4294967296")
 	}
 }
 
@@ -127,7 +127,7 @@ func (s kubeletSettings) checkEnums() {
 	s.get("memorySwap").get("swapBehavior").checkOneOf(behaviors...)
 
 	if once := s.get("runOnce"); once.equals(true) && s.minor >= 32 {
-		once.reject("cannot be true since Kubernetes v1.32", "leave it out")
+		once.reject("cannot be true since Kubernetes v1.32", "remove it")
 	}
 
 	// InitializeTLS in cmd/kubelet/app/server.go
@@ -153,7 +153,7 @@ func (s kubeletSettings) checkGates() {
 	differsFrom := func(v value, defaultValue time.Duration) bool { d, ok := v.duration(); return ok && d != defaultValue }
 	requireGate := func(v value, used bool, gate string, onSince int) {
 		if used && !v.isEmpty() && !s.gateMayBeEnabled(gate, onSince) {
-			v.reject("needs the feature gate "+gate+", which is off", fmt.Sprintf("write featureGates: {%s: true} beside it, or leave it out", gate))
+			v.reject("requires the feature gate "+gate+", which is disabled", fmt.Sprintf("add featureGates: {%s: true}, or remove the field", gate))
 		}
 	}
 
@@ -170,7 +170,7 @@ func (s kubeletSettings) checkGates() {
 	requireGate(s.get("defaultPodSysctls"), true, "DefaultPodSysctls", never)
 
 	if query.equals(true) && s.get("enableSystemLogHandler").equals(false) {
-		query.reject("needs enableSystemLogHandler, which is false", "leave one of the two out")
+		query.reject("requires enableSystemLogHandler, which is false", "remove one of them")
 	}
 }
 
@@ -181,32 +181,32 @@ func (s kubeletSettings) checkImageGCAndPulls() {
 	h, knownHigh := high.integer()
 	l, knownLow := low.integer()
 	if knownHigh && knownLow && 0 <= h && h <= l && l <= 100 {
-		low.reject(fmt.Sprintf("(%d) is not below %s (%d)", l, high.path, h), "set both: without a value the low threshold is 80, and the high one 85")
+		low.reject(fmt.Sprintf("(%d) is not below %s (%d)", l, high.path, h), "set both: the defaults are 80 (low) and 85 (high)")
 	}
 
 	maxAge, minAge := s.get("imageMaximumGCAge"), s.get("imageMinimumGCAge").orDefault("2m")
 	maxAge.checkDurationRange(0, noLimit)
 	maxDuration, _ := maxAge.duration()
 	if minDuration, ok := minAge.duration(); ok && maxDuration > 0 && maxDuration <= cmp.Or(minDuration, 2*time.Minute) {
-		maxAge.reject("is not above "+minAge.path, "write a longer time: without a value the minimum age is 2m")
+		maxAge.reject("is not above "+minAge.path, "use a longer duration: the default minimum age is 2m")
 	}
 
 	parallel := s.get("maxParallelImagePulls")
 	parallel.checkRange(1, noLimit)
 	if n, _ := parallel.integer(); n > 1 && s.get("serializeImagePulls").equals(true) {
-		parallel.reject("is above 1 while serializeImagePulls is true", "leave serializeImagePulls out: Talos sets it to false")
+		parallel.reject("is above 1 while serializeImagePulls is true", "remove serializeImagePulls: Talos sets it to false")
 	}
 
 	const allowlisted = "NeverVerifyAllowlistedImages"
 	policy, allowlist := s.get("imagePullCredentialsVerificationPolicy"), s.get("preloadedImagesVerificationAllowlist")
 	policy.checkOneOf("NeverVerify", "NeverVerifyPreloadedImages", allowlisted, "AlwaysVerify")
 	if !allowlist.isEmpty() && !policy.equals(allowlisted) && !policy.isUnknown() {
-		allowlist.reject("needs another policy", "write imagePullCredentialsVerificationPolicy: "+allowlisted+" beside it")
+		allowlist.reject("requires another policy", "set imagePullCredentialsVerificationPolicy: "+allowlisted+" as well")
 	}
 }
 
 func (s kubeletSettings) checkShutdown() {
-	const withoutPeriods = "write shutdownGracePeriod: 0s and shutdownGracePeriodCriticalPods: 0s: without a value Talos sets 30s and 10s"
+	const withoutPeriods = "set shutdownGracePeriod: 0s and shutdownGracePeriodCriticalPods: 0s: Talos defaults to 30s and 10s"
 	period := func(name string, defaultValue time.Duration) (time.Duration, bool) {
 		v := s.get(name)
 		if _, written := s.root.raw.(map[string]any)[name]; !written {
@@ -214,7 +214,7 @@ func (s kubeletSettings) checkShutdown() {
 		}
 		d, ok := v.orDefault("0s").duration()
 		if d != 0 && d < time.Second {
-			v.reject(fmt.Sprintf("cannot be %s", v.raw), "write 0s, or 1s or more")
+			v.reject(fmt.Sprintf("cannot be %s", v.raw), "use 0s, or 1s or more")
 			return d, false
 		}
 		return d, ok
@@ -225,12 +225,12 @@ func (s kubeletSettings) checkShutdown() {
 	switch byPriority := s.get("shutdownGracePeriodByPodPriority"); {
 	case !knownTotal || !knownCritical || total == 0 && critical == 0:
 	case !s.gateMayBeEnabled("GracefulNodeShutdown", 0):
-		s.root.reject("the feature gate GracefulNodeShutdown is off, but there is a shutdown grace period", withoutPeriods)
+		s.root.reject("the feature gate GracefulNodeShutdown is disabled, but there is a shutdown grace period", withoutPeriods)
 	case !byPriority.isEmpty():
 		byPriority.reject("cannot be used with the other shutdown grace periods", withoutPeriods)
 	case critical > total:
-		s.get("shutdownGracePeriod").reject(fmt.Sprintf("(%s) is shorter than shutdownGracePeriodCriticalPods (%s), which is a part of it", total, critical),
-			"set both: without a value Talos sets 30s, and 10s for critical pods")
+		s.get("shutdownGracePeriod").reject(fmt.Sprintf("(%s) is shorter than shutdownGracePeriodCriticalPods (%s), which it includes", total, critical),
+			"set both: Talos defaults to 30s, and 10s for critical pods")
 	}
 }
 
@@ -243,13 +243,13 @@ func (s kubeletSettings) checkLogs() {
 	if text, ok := size.text(); ok && text != "" {
 		q, parsed := size.quantity()
 		if _, whole := q.AsInt64(); !parsed || !whole {
-			size.reject(fmt.Sprintf("cannot be %q", text), "write a whole number with Ki, Mi or Gi, such as 50Mi")
+			size.reject(fmt.Sprintf("cannot be %q", text), "use an integer with Ki, Mi or Gi, such as 50Mi")
 		}
 	}
 
 	dir := s.get("podLogsDir")
 	if text, ok := dir.text(); ok && text != "" && (!path.IsAbs(text) || path.Clean(text) != text) {
-		dir.reject(fmt.Sprintf("cannot be %q", text), "write "+path.Clean("/"+text))
+		dir.reject(fmt.Sprintf("cannot be %q", text), "use "+path.Clean("/"+text))
 	}
 }
 
@@ -267,9 +267,9 @@ func (s kubeletSettings) checkSysctls() {
 		for _, name := range names {
 			switch {
 			case !sysctlPattern.MatchString(name):
-				v.reject(fmt.Sprintf("has %q, which is not the name of a sysctl", name), "write one name for each item, such as net.core.somaxconn or net.*")
+				v.reject(fmt.Sprintf("has %q, which is not a sysctl name", name), "use one name per item, such as net.core.somaxconn or net.*")
 			case !namespacedSysctl.MatchString(name):
-				v.reject(fmt.Sprintf("has %q, which a pod cannot have for itself", name),
+				v.reject(fmt.Sprintf("has %q, which is not namespaced", name),
 					"pods can set net.*, fs.mqueue.*, kernel.shm*, kernel.msg* and kernel.sem; set others for the node in machine.sysctls, since Talos 1.14 in SysctlConfig")
 			}
 		}
@@ -282,7 +282,7 @@ func (s kubeletSettings) checkSysctls() {
 func (s kubeletSettings) checkTaints() {
 	for _, taint := range s.get("registerWithTaints").items() {
 		taint.get("effect").checkOneOf("NoSchedule", "PreferNoSchedule", "NoExecute")
-		taint.get("key").orDefault("").checkWith(validation.IsQualifiedName, "write a key such as example.com/dedicated, with value and effect as fields of their own")
-		taint.get("value").checkWith(validation.IsValidLabelValue, "write at most 63 letters, digits, dashes, underscores and dots")
+		taint.get("key").orDefault("").checkWith(validation.IsQualifiedName, "use a key such as example.com/dedicated, with value and effect as separate fields")
+		taint.get("value").checkWith(validation.IsValidLabelValue, "use at most 63 letters, digits, dashes, underscores and dots")
 	}
 }

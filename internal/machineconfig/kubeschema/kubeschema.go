@@ -96,6 +96,6 @@ func (ck *checker) newFile(subject string, content map[string]any, failure strin
 
 // controlPlaneFailure is the consequence of a control plane file that Talos cannot decode. Talos starts the pods only after it
 // has written all their files (controllers/k8s/render_config_static_pods.go).
-const controlPlaneFailure = "Talos cannot read it, and starts no control plane on a new node or after a reboot"
+const controlPlaneFailure = "Talos cannot parse it, so the control plane would not start on a new node or after a reboot"
 
-func neverStartsMessage(program string) string { return program + " would never start" }
+func neverStartsMessage(program string) string { return program + " would fail to start" }

@@ -5,7 +5,7 @@ import "k8s.io/apimachinery/pkg/util/validation"
 // checkStaticPods checks the fields and names of static pods. Talos passes all of them to the kubelet in one list, including the
 // control plane's, and the kubelet rejects the list as a whole (tryDecodePodList in pkg/kubelet/config).
 func (ck *checker) checkStaticPods() {
-	const failure = "the kubelet would refuse all static pods of the node"
+	const failure = "the kubelet would reject all static pods on the node"
 	kubelet := ck.config.K8sKubeletConfig()
 	if kubelet == nil {
 		return
@@ -18,13 +18,13 @@ func (ck *checker) checkStaticPods() {
 		}
 		ck.programDecoder("the kubelet", kubelet.Image(), failure).decode(root, "core.Pod")
 
-		root.get("metadata", "name").require("give the pod a name in metadata")
+		root.get("metadata", "name").require("set the pod's metadata.name")
 		containers := root.get("spec", "containers")
 		containers.require("list at least one container")
 		containers.checkUnique("name")
 		for _, container := range containers.items() {
-			container.get("name").orDefault("").checkWith(validation.IsDNS1123Label, "write a name of lower-case letters, digits and dashes")
-			container.get("image").require("write the image of the container")
+			container.get("name").orDefault("").checkWith(validation.IsDNS1123Label, "use lowercase letters, digits and dashes")
+			container.get("image").require("set the container image")
 		}
 	}
 }

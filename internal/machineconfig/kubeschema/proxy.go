@@ -7,7 +7,7 @@ func (ck *checker) checkProxy() {
 		return
 	}
 	failure := neverStartsMessage("kube-proxy")
-	root := ck.newFile("configuration of kube-proxy", c.Config(), failure)
+	root := ck.newFile("kube-proxy configuration", c.Config(), failure)
 	ck.programDecoder("kube-proxy", c.Image(), failure).decode(root, "kube-proxy.KubeProxyConfiguration")
 	if c.ExtraArgs()["proxy-mode"] == nil {
 		root.get("mode").checkOneOf("nftables", "iptables", "ipvs")

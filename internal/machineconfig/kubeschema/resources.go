@@ -32,7 +32,7 @@ func (s kubeletSettings) checkEviction() {
 		v := soft.get(signal)
 		checkEvictionThreshold(v)
 		if off := v.equals("0%") || v.equals("100%"); !off && !mistyped && periods.get(signal).raw == nil {
-			v.reject("has no grace period", fmt.Sprintf("write evictionSoftGracePeriod: {%s: 1m30s} beside evictionSoft", signal))
+			v.reject("has no grace period", fmt.Sprintf("add evictionSoftGracePeriod: {%s: 1m30s} next to evictionSoft", signal))
 		}
 	}
 
@@ -53,7 +53,7 @@ func (s kubeletSettings) checkEviction() {
 	}
 }
 
-const amountHint = "write a quantity above zero such as 500Mi or 1Gi, or a percentage such as 10%"
+const amountHint = "use a quantity above zero such as 500Mi or 1Gi, or a percentage such as 10%"
 
 func checkEvictionThreshold(v value) {
 	text, ok := v.orDefault("").text()
@@ -61,7 +61,7 @@ func checkEvictionThreshold(v value) {
 		return
 	}
 	if n, percent, ok := parseAmount(text); !ok || n < 0 || percent && n > 100 || !percent && n == 0 {
-		v.reject(fmt.Sprintf("cannot be %q", text), amountHint+"; 0% turns the threshold off")
+		v.reject(fmt.Sprintf("cannot be %q", text), amountHint+"; 0% disables the threshold")
 	}
 }
 
@@ -93,11 +93,11 @@ func (s kubeletSettings) checkReserved() {
 	}
 
 	if text, ok := cpus.text(); ok && text != "" && !cpuSet.MatchString(text) {
-		cpus.reject(fmt.Sprintf("cannot be %q", text), `write the numbers of the CPUs without spaces, such as "0-1,8"`)
+		cpus.reject(fmt.Sprintf("cannot be %q", text), `list CPU numbers without spaces, such as "0-1,8"`)
 	}
 	for _, name := range []string{"systemReservedCgroup", "kubeReservedCgroup"} {
 		if group := s.get(name); !cpus.isEmpty() && !group.isEmpty() {
-			cpus.reject("cannot be used with "+group.path, "leave one of the two out")
+			cpus.reject("cannot be used with "+group.path, "remove one of them")
 		}
 	}
 }
@@ -118,16 +118,16 @@ func (s kubeletSettings) checkEnforceNodeAllocatable() {
 	enforced := list.stringItems()
 	for _, owner := range []string{"system", "kube"} {
 		if slices.ContainsFunc(enforced, func(e string) bool { return strings.HasPrefix(e, owner+"-reserved") }) && s.get(owner+"ReservedCgroup").isEmpty() {
-			list.reject(fmt.Sprintf("has %s-reserved, but %[1]sReservedCgroup is missing", owner), "leave the item out, or name a cgroup that exists in "+owner+"ReservedCgroup")
+			list.reject(fmt.Sprintf("has %s-reserved, but %[1]sReservedCgroup is missing", owner), "remove the item, or specify an existing cgroup in "+owner+"ReservedCgroup")
 		}
 	}
 	if slices.Contains(enforced, "none") && len(enforced) > 1 {
-		list.reject("has none beside other items", "write none alone, or leave it out")
+		list.reject("combines none with other items", "use none alone, or remove it")
 	}
 
 	perQOS := s.get("cgroupsPerQOS")
 	if _, byFlag := s.flags["enforcenodeallocatable"]; perQOS.equals(false) && !byFlag && slices.Contains(enforced, "pods") {
-		perQOS.reject("is false while enforceNodeAllocatable has pods", "leave it out")
+		perQOS.reject("is false while enforceNodeAllocatable has pods", "remove it")
 	}
 }
 
@@ -136,7 +136,7 @@ func (s kubeletSettings) checkCPUManager() {
 	policy, options := s.get("cpuManagerPolicy").orDefault("none"), s.get("cpuManagerPolicyOptions")
 	policy.checkOneOf("none", "static")
 	if policy.equals("none") && !options.isEmpty() {
-		options.reject("needs the static policy", "write cpuManagerPolicy: static beside it")
+		options.reject("requires the static policy", "also set cpuManagerPolicy: static")
 	}
 	if !policy.equals("static") {
 		return
@@ -145,11 +145,11 @@ func (s kubeletSettings) checkCPUManager() {
 	for _, name := range options.checkKeys("full-pcpus-only", "distribute-cpus-across-numa", "align-by-socket", "distribute-cpus-across-cores",
 		"strict-cpu-reservation", "prefer-align-cpus-by-uncorecache") {
 		if text, ok := options.get(name).text(); ok && parseFlag([]string{text}, "bool") == Unknown {
-			options.get(name).reject(fmt.Sprintf("cannot be %q", text), `write "true" or "false"`)
+			options.get(name).reject(fmt.Sprintf("cannot be %q", text), `use "true" or "false"`)
 		}
 	}
 	if cpu, ok := s.totalReserved("cpu", constants.KubeletSystemReservedCPU); ok && cpu.IsZero() && s.get("reservedSystemCPUs").isEmpty() {
-		policy.reject("is static, but no CPU is reserved", "write cpu: 500m below systemReserved: Talos fills in its own reservations only if that map is empty")
+		policy.reject("is static, but no CPU is reserved", "set cpu: 500m under systemReserved: Talos adds its default reservations only if that map is empty")
 	}
 }
 
@@ -160,7 +160,7 @@ func (s kubeletSettings) checkMemoryManager() {
 	if !policy.equals("Static") || nodes.isUnknown() {
 		return
 	}
-	const hint = "write reservedMemory: [{numaNode: 0, limits: {memory: SUM}}] with the sum of the memory in systemReserved, kubeReserved and evictionHard"
+	const hint = "set reservedMemory: [{numaNode: 0, limits: {memory: SUM}}] with the sum of the memory in systemReserved, kubeReserved and evictionHard"
 
 	var given []value
 	for _, node := range nodes.items() {

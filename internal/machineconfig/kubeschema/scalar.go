@@ -21,14 +21,14 @@ type scalarType struct {
 var scalarTypes = map[string]scalarType{
 	"any":             {accepts: func(value) bool { return true }},
 	"string":          {"a string", isString, stringHint},
-	"bool":            {"true or false", isBool, fixedHint("write true or false, without quotes")},
-	"int":             {"a whole number", isInteger, numberHint},
+	"bool":            {"true or false", isBool, fixedHint("use true or false, without quotes")},
+	"int":             {"an integer", isInteger, numberHint},
 	"float":           {"a number", isNumber, numberHint},
 	"duration":        {"a duration", isDuration, durationHint},
 	"quantity":        {"a quantity", isQuantity, quantityHint},
-	"time":            {"a time", isTime, fixedHint(`write a time such as "2026-01-31T12:00:00Z"`)},
-	"bytes":           {"Base64", isBytes, fixedHint("write the content in Base64")},
-	"int-or-string":   {"a whole number or a string", func(v value) bool { return isInteger(v) || isString(v) }, numberHint},
+	"time":            {"a time", isTime, fixedHint(`use a time such as "2026-01-31T12:00:00Z"`)},
+	"bytes":           {"Base64", isBytes, fixedHint("encode the content in Base64")},
+	"int-or-string":   {"an integer or a string", func(v value) bool { return isInteger(v) || isString(v) }, numberHint},
 	"int-or-duration": {"a duration", func(v value) bool { return isInteger(v) || isDuration(v) }, durationHint},
 }
 
@@ -68,31 +68,31 @@ func stringHint(v value) string {
 	_, isDate := v.raw.(time.Time)
 	switch s := fmt.Sprint(v.raw); {
 	case !isNumber(v) && !isBool(v) && !isDate:
-		return "write one string, on the line of the field"
+		return "use a single string on the same line"
 	case strings.HasPrefix(v.path, "evictionSoftGracePeriod."): // a duration declared as a string
 		return durationHint(v)
 	case len(s) > maxQuotedValueLen:
-		return "write it in quotes"
+		return "quote it"
 	default:
-		return fmt.Sprintf("write it in quotes: %q", s)
+		return fmt.Sprintf("quote it: %q", s)
 	}
 }
 
 func numberHint(v value) string {
 	s, _ := v.text()
 	if _, err := strconv.ParseFloat(s, 64); err == nil && len(s) <= maxQuotedValueLen {
-		return "write it without quotes: " + s
+		return "remove the quotes: " + s
 	}
-	return "write it in digits, without quotes and without a unit"
+	return "use digits, without quotes or a unit"
 }
 
 func durationHint(v value) string {
 	if n, err := strconv.Atoi(fmt.Sprint(v.raw)); err == nil {
-		return fmt.Sprintf("write it with a unit: %ds for seconds, %[1]dm for minutes", n)
+		return fmt.Sprintf("add a unit: %ds for seconds, %[1]dm for minutes", n)
 	}
-	return "write a duration such as 90s, 5m or 1h30m; there is no unit for days"
+	return "use a duration such as 90s, 5m or 1h30m; there is no unit for days"
 }
 
 func quantityHint(value) string {
-	return "write a number with one of the suffixes Ki, Mi, Gi, k, M, G and m, or with none: 512Mi, 250m"
+	return "use a number with an optional suffix (Ki, Mi, Gi, k, M, G or m): 512Mi, 250m"
 }

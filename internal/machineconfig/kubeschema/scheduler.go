@@ -36,7 +36,7 @@ func (ck *checker) checkScheduler() {
 
 	const root = "kube-scheduler.KubeSchedulerConfiguration"
 	failure := neverStartsMessage("kube-scheduler")
-	top := ck.newFile("configuration of kube-scheduler", c.Config(), failure)
+	top := ck.newFile("kube-scheduler configuration", c.Config(), failure)
 	program := ck.programDecoder("kube-scheduler", c.Image(), failure).strict()
 	reader := program
 	if ck.talos.Before(schedulerPassthroughSince) {
@@ -63,7 +63,7 @@ func (ck *checker) checkScheduler() {
 	profiles.checkUnique("schedulerName")
 	for _, profile := range profiles.items() {
 		if len(profiles.items()) > 1 {
-			profile.get("schedulerName").require("give each profile a name: pods without one use default-scheduler")
+			profile.get("schedulerName").require("name each profile: pods that specify none use default-scheduler")
 		}
 		profile.get("percentageOfNodesToScore").checkRange(0, 100)
 		if upstreamSchedulerImage.MatchString(c.Image()) {
@@ -82,7 +82,7 @@ func checkLeaderElection(election value) {
 	lease, _ := election.get("leaseDuration").orDefault("15s").duration()
 	renew, _ := election.get("renewDeadline").orDefault("10s").duration()
 	if lease > 0 && lease <= renew {
-		election.get("leaseDuration").reject(fmt.Sprintf("(%s) is not above renewDeadline (%s)", lease, renew), "set both: without a value they are 15s and 10s")
+		election.get("leaseDuration").reject(fmt.Sprintf("(%s) is not above renewDeadline (%s)", lease, renew), "set both: the defaults are 15s and 10s")
 	}
 }
 
@@ -94,9 +94,9 @@ func checkPluginNames(profile value, minor int) {
 	checkName := func(plugin value, report func(v value, text, hint string)) {
 		v := plugin.get("name")
 		if name, ok := v.text(); ok && !slices.Contains(known, name) {
-			hint := "leave it out"
+			hint := "remove it"
 			if near := closestName(name, known); near != "" {
-				hint = "write " + near
+				hint = "use " + near
 			}
 			report(v, fmt.Sprintf("is %q, which kube-scheduler does not have", name), hint)
 		}
@@ -158,7 +158,7 @@ func checkScoring(strategy value) {
 	}
 
 	shape := strategy.get("requestedToCapacityRatio", "shape")
-	shape.require("write points such as [{utilization: 0, score: 0}, {utilization: 100, score: 10}]")
+	shape.require("use points such as [{utilization: 0, score: 0}, {utilization: 100, score: 10}]")
 	for _, point := range shape.items() {
 		point.get("utilization").checkRange(0, 100)
 		point.get("score").checkRange(0, 10)
@@ -169,14 +169,14 @@ func checkTopologySpread(args value) {
 	defaulting, constraints := args.get("defaultingType").orDefault("System"), args.get("defaultConstraints")
 	defaulting.checkOneOf("List", "System")
 	if defaulting.equals("System") && !constraints.isEmpty() {
-		constraints.reject("needs another defaultingType", "write defaultingType: List beside it")
+		constraints.reject("requires another defaultingType", "also set defaultingType: List")
 	}
 	for _, c := range constraints.items() {
 		c.get("maxSkew").orDefault(0).checkRange(1, noLimit)
-		c.get("topologyKey").require("write a label of nodes, such as kubernetes.io/hostname")
+		c.get("topologyKey").require("use a node label, such as kubernetes.io/hostname")
 		c.get("whenUnsatisfiable").requireOneOf("DoNotSchedule", "ScheduleAnyway")
 		if selector := c.get("labelSelector"); selector.raw != nil && !selector.isUnknown() {
-			selector.reject("cannot be set", "leave it out: kube-scheduler derives it from each pod")
+			selector.reject("cannot be set", "remove it: kube-scheduler derives it from each pod")
 		}
 	}
 }

@@ -183,9 +183,9 @@ func (v value) checkRange(low, high int64) {
 	switch {
 	case !ok || low <= n && n <= high:
 	case high == noLimit:
-		v.reject(fmt.Sprintf("cannot be %d", n), fmt.Sprintf("write %d or more", low))
+		v.reject(fmt.Sprintf("cannot be %d", n), fmt.Sprintf("use %d or more", low))
 	default:
-		v.reject(fmt.Sprintf("cannot be %d", n), fmt.Sprintf("write a number from %d to %d", low, high))
+		v.reject(fmt.Sprintf("cannot be %d", n), fmt.Sprintf("use a number from %d to %d", low, high))
 	}
 }
 
@@ -194,9 +194,9 @@ func (v value) checkDurationRange(low, high time.Duration) {
 	switch {
 	case !ok || low <= d && d <= high:
 	case high == noLimit:
-		v.reject(fmt.Sprintf("cannot be %s", v.raw), fmt.Sprintf("write %s or more", low))
+		v.reject(fmt.Sprintf("cannot be %s", v.raw), fmt.Sprintf("use %s or more", low))
 	default:
-		v.reject(fmt.Sprintf("cannot be %s", v.raw), fmt.Sprintf("write a duration from %s to %s", low, high))
+		v.reject(fmt.Sprintf("cannot be %s", v.raw), fmt.Sprintf("use a duration from %s to %s", low, high))
 	}
 }
 
@@ -206,7 +206,7 @@ func (v value) checkUnique(fieldPath ...string) {
 	for _, item := range v.items() {
 		s, ok := item.get(fieldPath...).text()
 		if ok && seen[s] {
-			v.reject(fmt.Sprintf("has %q twice", s), "leave it out here: a patch adds its items to the list that Talos and earlier patches have made")
+			v.reject(fmt.Sprintf("has %q twice", s), "remove it here: a patch appends to the list from Talos and earlier patches")
 		}
 		seen[s] = ok
 	}
@@ -215,9 +215,9 @@ func (v value) checkUnique(fieldPath ...string) {
 // suggestValue returns a hint with the allowed word closest to word, or else all of them.
 func suggestValue(word string, allowed []string) string {
 	if near := closestName(word, allowed); near != "" {
-		return "write " + near
+		return "use " + near
 	}
-	return "write " + fleet.JoinOr(allowed)
+	return "use " + fleet.JoinOr(allowed)
 }
 
 func closestName(word string, names []string) string {

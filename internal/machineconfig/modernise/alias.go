@@ -25,7 +25,7 @@ func (w *rewriter) ensureLinkAlias(f legacyField, selector *yaml.Node) (string, 
 	}
 	name := w.nextAliasName()
 	w.ensureDocument("LinkAliasConfig", name, allNodes).set(nil, yamlnode.String(match), "selector", "match")
-	w.addNote(Hint, f, "the card is called %s now; a selector must find one card, and the name must not be used by another patch", name)
+	w.addNote(Hint, f, "the interface is now named %s; a selector must match one interface, and no other patch may use the name", name)
 	return name, true
 }
 
@@ -60,7 +60,7 @@ func (w *rewriter) linkSelectorCEL(f legacyField, n *yaml.Node) (string, bool) {
 	}
 
 	if physical, known := parseBool(yamlnode.Get(n, "physical")); known && !physical {
-		w.addNote(ByHand, f, "a selector of cards that are not physical has no counterpart; the interface stays as it is")
+		w.addNote(ByHand, f, "a selector for non-physical links has no equivalent; the interface is unchanged")
 		return "", false
 	}
 	if len(terms) == 0 {

@@ -89,7 +89,7 @@ func (w *rewriter) moveAuthentication(f legacyField, args *yaml.Node) {
 			flags[name] = firstScalar(p[1])
 		case name == "authentication-config", name == "authorization-config", name == "authorization-mode",
 			strings.HasPrefix(name, "authorization-webhook-"):
-			w.addNote(ByHand, f, "the argument %s is refused: write a KubeAuthenticationConfig or KubeAuthorizerConfig", name)
+			w.addNote(ByHand, f, "the argument %s is rejected: use a KubeAuthenticationConfig or KubeAuthorizerConfig", name)
 		default:
 			continue
 		}
@@ -107,7 +107,7 @@ func (w *rewriter) moveAuthentication(f legacyField, args *yaml.Node) {
 		jwt.Content = append(jwt.Content, w.oidcIssuerNode(f, flags))
 	}
 	d.set(nil, jwt, "configuration", "jwt")
-	w.addNote(Hint, f, "the flags for authentication are a KubeAuthenticationConfig, which replaces the generated one: compare it")
+	w.addNote(Hint, f, "the authentication flags became a KubeAuthenticationConfig, which replaces the generated one: review it")
 }
 
 func firstScalar(n *yaml.Node) string {
@@ -159,11 +159,11 @@ func (w *rewriter) oidcIssuerNode(f legacyField, flags map[string]string) *yaml.
 			yamlnode.String("claim"), yamlnode.String(claim), yamlnode.String("requiredValue"), yamlnode.String(want))))
 	}
 	if file := flags["oidc-ca-file"]; file != "" {
-		w.addNote(ByHand, f, "write the certificate of %s into issuer.certificateAuthority of the KubeAuthenticationConfig", file)
+		w.addNote(ByHand, f, "copy the certificate from %s into issuer.certificateAuthority of the KubeAuthenticationConfig", file)
 	}
 
 	if flags["oidc-signing-algs"] != "" {
-		w.addNote(Hint, f, "oidc-signing-algs has no counterpart: all asymmetric algorithms are accepted")
+		w.addNote(Hint, f, "oidc-signing-algs has no equivalent: all asymmetric algorithms are accepted")
 	}
 	return out
 }
@@ -224,7 +224,7 @@ func (w *rewriter) moveProxyArgs(d *document, f legacyField, args *yaml.Node) {
 		path, ok := known[p[0].Value]
 		if !ok {
 			d.set(p[0], p[1], "extraArgs", p[0].Value)
-			w.addNote(ByHand, f, "kube-proxy has a config file now and may ignore the argument %s: find its field and write it below config", p[0].Value)
+			w.addNote(ByHand, f, "kube-proxy now uses a config file and may ignore the argument %s: set the matching field under config", p[0].Value)
 			continue
 		}
 		d.set(p[0], inferScalarType(p[1]), append([]string{"config"}, path...)...)

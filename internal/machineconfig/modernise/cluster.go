@@ -11,12 +11,12 @@ import (
 )
 
 func clusterRules() []rule {
-	const components = "the Kubernetes components are documents that are generated"
-	const discovery = "discovery is a document that is generated"
+	const components = "the Kubernetes components are generated documents"
+	const discovery = "discovery is a generated document"
 	const cluster = "the cluster's name and endpoint are in the generated KubeClusterConfig"
-	const secret = "the cluster's secrets are documents that are generated from its secrets bundle"
+	const secret = "the cluster's secrets are documents generated from its secrets bundle"
 	rules := []rule{
-		{"cluster.network", 0, 0, "KubeNetworkConfig", "the cluster's network is in documents that are generated", moveClusterNetwork},
+		{"cluster.network", 0, 0, "KubeNetworkConfig", "the cluster's network is in generated documents", moveClusterNetwork},
 		{"cluster.proxy", 0, 0, "KubeProxyConfig", components, moveProxy},
 		{"cluster.apiServer", 0, 0, "KubeAPIServerConfig", components, moveAPIServer},
 		{"cluster.controllerManager", 0, 0, "KubeControllerManagerConfig", components, moveComponentTo("KubeControllerManagerConfig", "registry.k8s.io/kube-controller-manager")},
@@ -43,16 +43,16 @@ func clusterRules() []rule {
 	}
 
 	return append(rules,
-		rule{"cluster.allowSchedulingOnMasters", oldestMinor, minorKubernetesDocs, "KubeNodeConfig", "it has another name since Talos 1.2, and the taint is in the generated KubeNodeConfig since 1.14", moveSchedulingOnMasters},
-		rule{"machine.features.kubernetesTalosAPIAccess", minorKubernetesDocs, 0, "", "access to the Talos API is a document of its own", moveTalosAccess},
-		rule{"cluster.inlineManifests", minorKubernetesDocs, 0, "", "manifests are documents of their own", moveInlineManifests},
-		rule{"cluster.extraManifests", minorKubernetesDocs, 0, "", "manifests are documents of their own", moveExtraManifests},
+		rule{"cluster.allowSchedulingOnMasters", oldestMinor, minorKubernetesDocs, "KubeNodeConfig", "it was renamed in Talos 1.2, and the taint is in the generated KubeNodeConfig since 1.14", moveSchedulingOnMasters},
+		rule{"machine.features.kubernetesTalosAPIAccess", minorKubernetesDocs, 0, "", "access to the Talos API is a separate document", moveTalosAccess},
+		rule{"cluster.inlineManifests", minorKubernetesDocs, 0, "", "manifests are separate documents", moveInlineManifests},
+		rule{"cluster.extraManifests", minorKubernetesDocs, 0, "", "manifests are separate documents", moveExtraManifests},
 	)
 }
 
 func moveClusterNetwork(w *rewriter, f legacyField) {
 	if isDelete(f.val) {
-		w.addNote(ByHand, f, "a deleted network section has no counterpart: write a KubeNetworkConfig")
+		w.addNote(ByHand, f, "a deleted network section has no equivalent: use a KubeNetworkConfig")
 		return
 	}
 	if _, cni := yamlnode.Delete(f.val, "cni"); cni != nil {
@@ -81,7 +81,7 @@ func (w *rewriter) moveCNI(f legacyField, cni *yaml.Node) {
 	urlsKey, urls := yamlnode.Delete(cni, "urls")
 	if cniName != nil && cniName.Value != "flannel" {
 		if w.vars.hasVariable(cniName.Value) {
-			w.addNote(ByHand, f, "which network plugin is a variable: keep the KubeFlannelCNIConfig for flannel, delete it for others")
+			w.addNote(ByHand, f, "the CNI name is a variable: keep the KubeFlannelCNIConfig for flannel, delete it for others")
 		}
 		w.deleteGenerated("KubeFlannelCNIConfig", "", controlPlanes, cniName)
 	} else {
@@ -146,7 +146,7 @@ func (w *rewriter) keepLegacySection(f legacyField, kind, image string) {
 		f.val.Content = append([]*yaml.Node{yamlnode.String("image"), yamlnode.String(w.kubernetesImage(image))}, f.val.Content...)
 	}
 	w.ensureDocument("", "", controlPlanes).set(f.key, f.val, strings.Split(f.path, ".")...)
-	w.addNote(Hint, f, "extraVolumes has no document: the older section stays, in place of the generated %s; what other patches say in one, the manager writes there, too", kind)
+	w.addNote(Hint, f, "extraVolumes has no document: the legacy section replaces the generated %s, and the manager merges other patches for that document into it", kind)
 }
 
 // moveEndpoint also sets the service account issuer, which the legacy form derives from the endpoint.
@@ -184,7 +184,7 @@ func moveSchedulingOnMasters(w *rewriter, f legacyField) {
 func moveDiscovery(w *rewriter, f legacyField) {
 	service, kubernetes := yamlnode.Get(f.val, "registries", "service"), yamlnode.Get(f.val, "registries", "kubernetes")
 	if off, known := parseBool(yamlnode.Get(kubernetes, "disabled")); kubernetes != nil && known && !off {
-		w.addNote(ByHand, f, "discovery through Kubernetes has no document and does not work since Kubernetes 1.32: it is left out")
+		w.addNote(ByHand, f, "Kubernetes-based discovery has no document and does not work since Kubernetes 1.32: omitted")
 	}
 	enabled, known := parseBool(yamlnode.Get(f.val, "enabled"))
 	disabled, _ := parseBool(yamlnode.Get(service, "disabled"))
@@ -206,7 +206,7 @@ func moveTalosAccess(w *rewriter, f legacyField) {
 		return // the generated config has no such document
 	}
 	if !known {
-		w.addNote(ByHand, f, "access to the Talos API is on where there is a KubeTalosAPIAccessConfig")
+		w.addNote(ByHand, f, "Talos API access is enabled whenever a KubeTalosAPIAccessConfig exists")
 	}
 	yamlnode.Delete(f.val, "enabled")
 	w.copyToRoot(w.ensureDocument("KubeTalosAPIAccessConfig", "", controlPlanes), f)
@@ -280,7 +280,7 @@ func moveAcceptedCAs(w *rewriter, f legacyField) {
 			list.Content = append(list.Content, &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: pem, Style: yaml.LiteralStyle})
 			continue
 		}
-		w.addNote(ByHand, f, "a certificate that is a variable must be PEM now, not base64 of it")
+		w.addNote(ByHand, f, "a certificate in a variable must now be PEM, not base64")
 	}
 	w.ensureDocument("KubeAPIServerCAConfig", "", allNodes).set(f.key, list, "acceptedCAs")
 }

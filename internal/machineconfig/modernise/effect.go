@@ -159,7 +159,7 @@ func displayValue(path string, v any) string {
 // knownDifferenceReason returns the explanation of a known difference, or "".
 func knownDifferenceReason(path string) string {
 	for prefix, reason := range map[string]string{
-		"network.defaultDHCP":                         "with link documents, cards that no document names no longer ask for DHCP",
+		"network.defaultDHCP":                         "with link documents, interfaces without a document no longer use DHCP",
 		"Cluster.SecretboxEncryptionSecret":           "it comes from the cluster's secrets bundle",
 		"Cluster.AESCBCEncryptionSecret":              "it comes from the cluster's secrets bundle",
 		"K8sAggregatorCAConfig":                       "it comes from the cluster's secrets bundle",
@@ -167,15 +167,15 @@ func knownDifferenceReason(path string) string {
 		"K8sServiceAccountConfig.IssuingKey":          "it comes from the cluster's secrets bundle",
 		"K8sServiceAccountConfig.AcceptedKeys":        "it comes from the cluster's secrets bundle",
 		"Files./etc/":                                 "the document is the whole file, and nothing is appended",
-		"Install.Disk":                                "the older selector also passes over disks without a transport, read-only ones and CD-ROMs",
-		"Install.LegacyBIOSSupport":                   "the installer no longer marks the disk bootable for an old BIOS",
-		"K8sAPIServerConfig.UseAuthenticationConfig":  "the older section of the API server does not use a KubeAuthenticationConfig",
-		"K8sAPIServerConfig.StartupProbesEnabled":     "the older section of the API server has no startup probes",
-		"K8sAPIServerConfig.InjectDefaultAuthorizers": "the older section of the API server brings its authorizers itself",
-		"K8sAPIServerConfig.ExtraVolumes":             "the generated API server mounts the certificate authorities by itself",
-		"K8sControllerManagerConfig.ExtraVolumes":     "the generated document has mounts of its own",
+		"Install.Disk":                                "the legacy selector also skips disks without a transport, read-only ones and CD-ROMs",
+		"Install.LegacyBIOSSupport":                   "the installer no longer marks the disk bootable for legacy BIOS",
+		"K8sAPIServerConfig.UseAuthenticationConfig":  "the legacy API server section does not use a KubeAuthenticationConfig",
+		"K8sAPIServerConfig.StartupProbesEnabled":     "the legacy API server section has no startup probes",
+		"K8sAPIServerConfig.InjectDefaultAuthorizers": "the legacy API server section adds its own authorizers",
+		"K8sAPIServerConfig.ExtraVolumes":             "the generated API server mounts the CAs automatically",
+		"K8sControllerManagerConfig.ExtraVolumes":     "the generated document has its own mounts",
 		"K8sProxyConfig.ExtraArgs":                    "kube-proxy is configured by a file",
-		"K8sKubeletConfig.DisableManifestsDirectory":  "the manifests directory is off for good",
+		"K8sKubeletConfig.DisableManifestsDirectory":  "the manifests directory is always disabled",
 	} {
 		if strings.HasPrefix(path, prefix) {
 			return reason

@@ -21,7 +21,7 @@ const (
 func fileRules() []rule {
 	return []rule{
 		{"machine.files", minorTrustedRoots, minorKubernetesDocs, "", "", moveFiles},
-		{"machine.baseRuntimeSpecOverrides", minorKubernetesDocs, minorKubernetesDocs, "", "the runtime's base spec is a document of its own", moveToPath("CRIBaseRuntimeSpecConfig", "overrides")},
+		{"machine.baseRuntimeSpecOverrides", minorKubernetesDocs, minorKubernetesDocs, "", "the runtime's base spec is a separate document", moveToPath("CRIBaseRuntimeSpecConfig", "overrides")},
 	}
 }
 
@@ -37,7 +37,7 @@ func moveFiles(w *rewriter, f legacyField) {
 		if strings.HasPrefix(yamlnode.Text(n, "path"), trustedRootsPrefix) {
 			since = minorTrustedRoots
 		}
-		w.recordChange(item, "files below /etc are documents of their own", since)
+		w.recordChange(item, "files below /etc are separate documents", since)
 	}
 	if len(rest.Content) == 0 && !isDelete(f.val) {
 		return
@@ -64,7 +64,7 @@ func (w *rewriter) moveFile(f legacyField, n *yaml.Node) bool {
 	case file == criCustomizationPath:
 		if toml, changed := machineconfig.ConvertToContainerd2(w.vars.unmask(content.Value)); changed && !w.vars.hasVariable(content.Value) {
 			content.Value = toml
-			w.addNote(Hint, f, `containerd 2 has split the plugin "io.containerd.grpc.v1.cri", and reads these settings elsewhere: they are written there`)
+			w.addNote(Hint, f, `containerd 2 split the plugin "io.containerd.grpc.v1.cri", and reads these settings elsewhere: they were moved`)
 		}
 		d := w.ensureDocument("CRICustomizationConfig", w.uniqueName("CRICustomizationConfig", customizationName(w.vars.unmask(content.Value))), allNodes)
 		d.adoptComments(n, f)

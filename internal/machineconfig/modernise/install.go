@@ -13,7 +13,7 @@ import (
 )
 
 func installRules() []rule {
-	const image = "the boot image brings its kernel arguments and extensions; they belong into the schematic"
+	const image = "kernel arguments and extensions come from the boot image; set them in the schematic"
 	return []rule{
 		{"machine.install.extensions", oldestMinor, oldestMinor, "", image, moveExtensions},
 		{kernelArgsPath, minorMultiDocument, minorMultiDocument, "", image, moveKernelArguments},
@@ -43,7 +43,7 @@ func moveKernelArguments(w *rewriter, f legacyField) {
 		w.schematic.KernelArguments = append(w.schematic.KernelArguments, arg)
 		item := f
 		item.line = n.Line
-		w.addNote(ToSchematic, item, "kernel arguments belong into the schematic: %s", arg)
+		w.addNote(ToSchematic, item, "kernel arguments belong in the schematic: %s", arg)
 	}
 	if uki := yamlnode.Get(w.current.root, "machine", "install", "grubUseUKICmdline"); uki != nil {
 		w.removeField([]string{"machine", "install", "grubUseUKICmdline"}) // it was only needed for the arguments
@@ -77,7 +77,7 @@ func moveExtensions(w *rewriter, f legacyField) {
 		w.schematic.Extensions = append(w.schematic.Extensions, image)
 		item := f
 		item.line = n.Line
-		w.addNote(ToSchematic, item, "system extensions belong into the schematic: %s", image)
+		w.addNote(ToSchematic, item, "system extensions belong in the schematic: %s", image)
 	}
 }
 
@@ -96,7 +96,7 @@ func moveInstall(w *rewriter, f legacyField) {
 	}
 
 	if w.opts.Installed {
-		w.addNote(Hint, f, "the image is on the disk before the node boots: install settings are left out")
+		w.addNote(Hint, f, "the image is on the disk before the node boots: install settings are omitted")
 		return
 	}
 	selector := yamlnode.Get(f.val, "diskSelector")
@@ -136,14 +136,14 @@ func (w *rewriter) noteDroppedInstallField(f legacyField, pair [2]*yaml.Node) {
 	case "bootloader": // never had an effect
 	case "legacyBIOSSupport":
 		if enabled {
-			w.addNote(ByHand, f, "the installer no longer marks the disk bootable for an old BIOS: check that the machine boots")
+			w.addNote(ByHand, f, "the installer no longer marks the disk bootable for legacy BIOS: check that the machine boots")
 		}
 	case "grubUseUKICmdline":
 		if !enabled {
 			w.addNote(Hint, f, "kernel arguments come from the boot image now")
 		}
 	default:
-		w.addNote(ByHand, f, "%s has no counterpart", pair[0].Value)
+		w.addNote(ByHand, f, "%s has no equivalent", pair[0].Value)
 	}
 }
 
@@ -159,7 +159,7 @@ func (w *rewriter) diskSelectorCEL(f legacyField, n *yaml.Node) (string, bool) {
 	if size := yamlnode.Text(n, "size"); size != "" {
 		term, ok := w.diskSizeCEL(size)
 		if !ok {
-			w.addNote(ByHand, f, "the disk size %q cannot be read: write provisioning.diskSelector.match of UnattendedInstallConfig", size)
+			w.addNote(ByHand, f, "invalid disk size %q: set provisioning.diskSelector.match of UnattendedInstallConfig", size)
 			return "", false
 		}
 		terms = append(terms, term)
@@ -185,7 +185,7 @@ func (w *rewriter) diskSelectorCEL(f legacyField, n *yaml.Node) (string, bool) {
 
 	glob("busPath", "bus_path")
 	if yamlnode.Text(n, "name") != "" {
-		w.addNote(ByHand, f, "a disk cannot be selected by its name any more: use its wwid or serial")
+		w.addNote(ByHand, f, "disks can no longer be selected by name: use wwid or serial")
 		return "", false
 	}
 	return strings.Join(append(terms, "!disk.readonly", "!disk.cdrom"), " && "), true

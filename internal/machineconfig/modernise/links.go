@@ -32,7 +32,7 @@ func moveInterfaces(w *rewriter, f legacyField) {
 		w.putBack(f.path, f.key, rest)
 	}
 	if len(w.writtenDocs) > 0 {
-		w.addNote(Hint, f, "with link documents a node asks for DHCP only where a DHCPv4Config says so; before, cards that no patch named asked too")
+		w.addNote(Hint, f, "with link documents, DHCP runs only on interfaces with a DHCPv4Config; previously, unconfigured interfaces used it too")
 	}
 }
 
@@ -97,30 +97,30 @@ func (w *rewriter) moveInterface(f legacyField, n *yaml.Node) bool {
 func (w *rewriter) needsLegacyForm(f legacyField, n *yaml.Node) bool {
 	f.line = n.Line
 	if ignored, _ := parseBool(yamlnode.Get(n, "ignore")); ignored {
-		w.addNote(Hint, f, "an interface to be ignored has no document; it stays as it is")
+		w.addNote(Hint, f, "an ignored interface has no document; it is unchanged")
 		return true
 	}
 
 	if yamlnode.Text(n, "bond", "primary") != "" {
-		w.addNote(ByHand, f, "a bond's primary has no counterpart; the interface stays as it is")
+		w.addNote(ByHand, f, "a bond's primary has no equivalent; the interface is unchanged")
 		return true
 	}
 	for _, link := range append([]*yaml.Node{n}, yamlnode.Items(n, "vlans")...) {
 		if yamlnode.Get(link, "vip", "equinixMetal") != nil {
-			w.addNote(ByHand, f, "an Equinix Metal address has no counterpart; the interface stays as it is")
+			w.addNote(ByHand, f, "an Equinix Metal address has no equivalent; the interface is unchanged")
 			return true
 		}
 	}
 
 	for _, link := range append([]*yaml.Node{n}, yamlnode.Items(n, "vlans")...) {
 		if slices.ContainsFunc(yamlnode.Items(link, "routes"), isInexpressibleRoute) {
-			w.addNote(ByHand, f, "a route has a destination that a document cannot name; the interface stays as it is")
+			w.addNote(ByHand, f, "a route has a destination that a document cannot express; the interface is unchanged")
 			return true
 		}
 	}
 
 	if l := yamlnode.Items(yamlnode.Get(n, "bond", "deviceSelectors")); len(l) > 1 {
-		w.addNote(ByHand, f, "a bond of several selectors: make a LinkAliasConfig of each; the interface stays as it is")
+		w.addNote(ByHand, f, "the bond has several selectors: create a LinkAliasConfig for each; the interface is unchanged")
 		return true
 	}
 	return false
@@ -251,7 +251,7 @@ func (c *interfaceConverter) writeDHCP(link string, n *yaml.Node) {
 	}
 	enabled, known := parseBool(dhcp)
 	if dhcp != nil && !known {
-		c.w.addNote(ByHand, c.f, "whether %s asks for DHCP is a variable: a node asks where there is a DHCPv4Config", link)
+		c.w.addNote(ByHand, c.f, "DHCP on %s is set by a variable: DHCP runs whenever a DHCPv4Config exists", link)
 	}
 
 	if !enabled {
@@ -387,7 +387,7 @@ func (c *interfaceConverter) writeBondSelectors(doc *document, pair [2]*yaml.Nod
 		alias := c.w.ensureDocument("LinkAliasConfig", name, allNodes)
 		alias.set(nil, yamlnode.String(match), "selector", "match")
 		doc.set(pair[0], yamlnode.List(yamlnode.String(name)), "links")
-		c.w.addNote(ByHand, c.f, "a LinkAliasConfig matches one card: where the selector of bond %s found several, name each and list them in links", c.name)
+		c.w.addNote(ByHand, c.f, "a LinkAliasConfig matches one interface: if the selector of bond %s matched several, alias each and list them in links", c.name)
 	}
 }
 

@@ -9,8 +9,8 @@ import (
 )
 
 func networkRules() []rule {
-	const network = "the network's settings are documents of their own"
-	const resolver = "the resolver is a document that the generated config has already"
+	const network = "the network's settings are separate documents"
+	const resolver = "the resolver is a document in the generated config"
 	return []rule{
 		{"machine.network.hostname", minorMultiDocument, minorMultiDocument, "HostnameConfig", "the hostname is a document, and the generated config has one", moveHostname},
 		{"machine.features.stableHostname", minorMultiDocument, minorMultiDocument, "HostnameConfig", "the hostname is a document, and the generated config has one", moveStableHostname},
@@ -19,8 +19,8 @@ func networkRules() []rule {
 		{"machine.network.disableSearchDomain", minorMultiDocument, minorKubernetesDocs, "ResolverConfig", resolver, moveToPath("ResolverConfig", "searchDomains", "disableDefault")},
 		{"machine.features.hostDNS", minorKubernetesDocs, minorKubernetesDocs, "ResolverConfig", resolver, moveToPath("ResolverConfig", "hostDNS")},
 		{"machine.network.extraHostEntries", minorMultiDocument, 0, "", network, moveHosts},
-		{"machine.network.kubespan", minorKubeSpanDoc, 0, "", "KubeSpan is a document of its own", moveToRoot("KubeSpanConfig")},
-		{"machine.time", minorMultiDocument, 0, "", "time servers are a document of their own", moveTime},
+		{"machine.network.kubespan", minorKubeSpanDoc, 0, "", "KubeSpan is a separate document", moveToRoot("KubeSpanConfig")},
+		{"machine.time", minorMultiDocument, 0, "", "time servers are a separate document", moveTime},
 		{"machine.network.interfaces", minorMultiDocument, 0, "", network, moveInterfaces},
 	}
 }
@@ -55,7 +55,7 @@ func (w *rewriter) copyToRoot(d *document, f legacyField) {
 func moveHostname(w *rewriter, f legacyField) {
 	d := w.ensureDocument("HostnameConfig", "", allNodes)
 	if isDelete(f.val) {
-		w.addNote(ByHand, f, "a deleted hostname has no counterpart: the generated HostnameConfig names the node by itself")
+		w.addNote(ByHand, f, "a deleted hostname has no equivalent: the generated HostnameConfig names the node automatically")
 		return
 	}
 	d.set(nil, yamlnode.String("off"), "auto")
@@ -65,7 +65,7 @@ func moveHostname(w *rewriter, f legacyField) {
 // moveStableHostname drops the field, because generated hostnames are stable. The older address-based hostname has no document.
 func moveStableHostname(w *rewriter, f legacyField) {
 	if enabled, known := parseBool(f.val); !known || !enabled {
-		w.addNote(ByHand, f, "a hostname made of the address is no longer offered: name the node in a HostnameConfig")
+		w.addNote(ByHand, f, "address-based hostnames are no longer supported: name the node in a HostnameConfig")
 	}
 }
 
@@ -143,7 +143,7 @@ func moveTime(w *rewriter, f legacyField) {
 func (w *rewriter) writeInverted(d *document, f legacyField, pair [2]*yaml.Node, name string) {
 	value, known := parseBool(pair[1])
 	if !known {
-		w.addNote(ByHand, f, "%s is now %s, the other way round; a variable cannot be turned: set %s of %s", pair[0].Value, name, name, d.id())
+		w.addNote(ByHand, f, "%s is now its inverse, %s; a variable cannot be inverted: set %s of %s", pair[0].Value, name, name, d.id())
 		return
 	}
 	d.set(pair[0], withLineComment(boolNode(!value), pair[1]), name)

@@ -10,9 +10,9 @@ import (
 )
 
 func nodeRules() []rule {
-	const kubelet = "the kubelet is configured by documents that are generated"
+	const kubelet = "the kubelet is configured by generated documents"
 	const labels = "labels, annotations and taints are in the generated KubeNodeConfig"
-	const kernel = "kernel settings are documents of their own"
+	const kernel = "kernel settings are separate documents"
 	return []rule{
 		{"machine.kubelet.nodeIP", minorKubernetesDocs, minorKubernetesDocs, "KubeNodeConfig", kubelet, moveToPath("KubeNodeConfig", "nodeIP")},
 		{"machine.kubelet.registerWithFQDN", minorKubernetesDocs, minorKubernetesDocs, "KubeNodeConfig", kubelet, moveToPath("KubeNodeConfig", "registerWithFQDN")},
@@ -21,12 +21,12 @@ func nodeRules() []rule {
 		{"machine.nodeLabels", minorKubernetesDocs, minorKubernetesDocs, "KubeNodeConfig", labels, moveLabelsTo("labels")},
 		{"machine.nodeAnnotations", minorKubernetesDocs, minorKubernetesDocs, "KubeNodeConfig", labels, moveToPath("KubeNodeConfig", "annotations")},
 		{"machine.nodeTaints", minorKubernetesDocs, minorKubernetesDocs, "KubeNodeConfig", labels, moveToPath("KubeNodeConfig", "taints")},
-		{"machine.pods", minorKubernetesDocs, 0, "", "static pods are documents of their own", movePods},
-		{"machine.features.kubePrism", minorKubernetesDocs, minorKubernetesDocs, "KubePrismConfig", "KubePrism is a document that is generated", moveKubePrism},
-		{"machine.features.rbac", minorMultiDocument, 0, "", "always on", dropField},
-		{"machine.features.apidCheckExtKeyUsage", minorMultiDocument, 0, "", "always on", dropField},
-		{"machine.features.imageCache", minorKubernetesDocs, 0, "", "the image cache is a document of its own", moveImageCache},
-		{"machine.env", minorKubeSpanDoc, 0, "", "environment variables are a document of their own", moveToPath("EnvironmentConfig", "variables")},
+		{"machine.pods", minorKubernetesDocs, 0, "", "static pods are separate documents", movePods},
+		{"machine.features.kubePrism", minorKubernetesDocs, minorKubernetesDocs, "KubePrismConfig", "KubePrism is a generated document", moveKubePrism},
+		{"machine.features.rbac", minorMultiDocument, 0, "", "always enabled", dropField},
+		{"machine.features.apidCheckExtKeyUsage", minorMultiDocument, 0, "", "always enabled", dropField},
+		{"machine.features.imageCache", minorKubernetesDocs, 0, "", "the image cache is a separate document", moveImageCache},
+		{"machine.env", minorKubeSpanDoc, 0, "", "environment variables are a separate document", moveToPath("EnvironmentConfig", "variables")},
 		{"machine.sysctls", minorKubernetesDocs, 0, "", kernel, moveToPath("SysctlConfig", "params")},
 		{"machine.sysfs", minorKubernetesDocs, 0, "", kernel, moveToPath("SysfsConfig", "params")},
 		{"machine.kernel.modules", minorKubernetesDocs, 0, "", kernel, moveModules},
@@ -63,7 +63,7 @@ const extraMountsKey = "extraMounts"
 
 func moveKubelet(w *rewriter, f legacyField) {
 	if isDelete(f.val) {
-		w.addNote(ByHand, f, "a deleted kubelet section has no counterpart: say in a KubeletConfig what should be otherwise")
+		w.addNote(ByHand, f, "a deleted kubelet section has no equivalent: set overrides in a KubeletConfig")
 		return
 	}
 	if n := yamlnode.Get(f.val, extraMountsKey); n != nil && len(n.Content) > 0 {
@@ -110,8 +110,8 @@ func (w *rewriter) keepLegacyKubelet(f legacyField) {
 	sortKeys(whole)
 	whole.Content = append(whole.Content, f.val.Content...)
 	w.putBack(f.path, f.key, whole)
-	w.addNote(Hint, f, "extraMounts has no document: the older kubelet section stays, in place of the generated KubeletConfig; "+
-		"what other patches say in a KubeletConfig, the manager writes there, too. The new way is a UserVolumeConfig, which the kubelet sees under /var/mnt")
+	w.addNote(Hint, f, "extraMounts has no document: the legacy kubelet section replaces the generated KubeletConfig; "+
+		"the manager merges other KubeletConfig patches into it. Prefer a UserVolumeConfig, which the kubelet sees under /var/mnt")
 }
 
 // kubernetesImage returns repository tagged with the cluster's Kubernetes version.
@@ -162,7 +162,7 @@ func moveKubePrism(w *rewriter, f legacyField) {
 	}
 	d := w.ensureDocument("KubePrismConfig", "", allNodes)
 	if !known {
-		w.addNote(ByHand, f, "KubePrism is on where there is a KubePrismConfig, and off where it is deleted")
+		w.addNote(ByHand, f, "KubePrism is enabled if a KubePrismConfig exists, and disabled if it is deleted")
 	}
 	key, port := yamlnode.Delete(f.val, "port")
 	if port == nil {

@@ -44,10 +44,10 @@ func (w *rewriter) convertOperation(d *document, op, base *yaml.Node) {
 	case "remove":
 		val = deleteDirective()
 	case "test":
-		w.addNote(Hint, f, "a test has no counterpart in a merge patch: it is left out")
+		w.addNote(Hint, f, "a test has no equivalent in a merge patch: omitted")
 		return
 	default:
-		w.addNote(ByHand, f, "%q has no counterpart in a merge patch", opName)
+		w.addNote(ByHand, f, "%q has no equivalent in a merge patch", opName)
 		return
 	}
 
@@ -62,16 +62,16 @@ func (w *rewriter) convertOperation(d *document, op, base *yaml.Node) {
 
 	w.vars.dropQuotes(val)
 	if w.replacesGeneratedList(opName, steps, val, base) {
-		w.addNote(ByHand, f, "%s replaces a list that is generated; a merge appends to it", opName)
+		w.addNote(ByHand, f, "%s replaces a generated list; a merge appends to it", opName)
 	}
 	if !insertAtPath(d.root, steps, key, useBlockStyle(val)) {
-		w.addNote(ByHand, f, "%s: an operation before it wrote something else there", opName)
+		w.addNote(ByHand, f, "%s: an earlier operation set a different value there", opName)
 		return
 	}
 
 	w.changes = append(w.changes, client.FieldRewrite{
 		Line: op.Line, Path: w.vars.unmask(path), To: []string{"v1alpha1"}, Since: fleet.FormatMinor(minorMultiDocument),
-		Why: "RFC 6902 cannot patch a config of more than one document",
+		Why: "RFC 6902 cannot patch a multi-document config",
 	})
 }
 
@@ -114,14 +114,14 @@ func pointerToSteps(path string, base *yaml.Node) (steps []pathStep, reason stri
 		switch {
 		case part == "-":
 			if i != len(parts)-1 {
-				return nil, "- is only for the end of a path"
+				return nil, "- is valid only at the end of a path"
 			}
 			steps = append(steps, pathStep{isListItem: true})
 			here = nil
 		case err == nil && (here == nil || here.Kind != yaml.MappingNode):
 			s, elem, ok := stepForElement(here, index)
 			if !ok {
-				return nil, "a merge cannot name element " + part + " of a list: write its interface or name"
+				return nil, "a merge cannot address element " + part + " of a list: specify its interface or name"
 			}
 			steps = append(steps, s)
 			here = elem

@@ -60,12 +60,12 @@ type Difference struct {
 func parseSupportedMinor(version string) (int, error) {
 	v, ok := fleet.ParseMinor(version)
 	if !ok {
-		return 0, fleet.Errorf(fleet.Invalid, "Talos version %q", version).WithHint("write it as v1.14.1")
+		return 0, fleet.Errorf(fleet.Invalid, "invalid Talos version %q", version).WithHint("use a version like v1.14.1")
 	}
 	minor, newest := int(v.Minor), newestMinor()
 	if v.Major != 1 || minor < oldestMinor || minor > newest {
 		return 0, fleet.Errorf(fleet.Invalid, "Talos version %q is not supported", version).
-			WithHint("v1.%d to v1.%d are", oldestMinor, newest)
+			WithHint("use v1.%d to v1.%d", oldestMinor, newest)
 	}
 	return minor, nil
 }

@@ -53,8 +53,8 @@ func newRewriter(src *parsedPatch, minor int, o Options) (*rewriter, error) {
 		return w, nil
 	}
 	if slices.ContainsFunc(src.docs, func(d *document) bool { return d.root != nil }) {
-		return nil, fleet.Errorf(fleet.Invalid, "patch: a list of operations and documents in one text").
-			WithHint("make two patches of them")
+		return nil, fleet.Errorf(fleet.Invalid, "patch: cannot mix a list of operations with documents").
+			WithHint("split it into two patches")
 	}
 	return w, nil
 }
@@ -117,7 +117,7 @@ func (w *rewriter) dropUnsupportedUKICmdline() {
 	path := "machine.install.grubUseUKICmdline"
 	if key, val := w.removeField(strings.Split(path, ".")); key != nil {
 		w.writtenDocs = nil
-		w.recordChange(legacyField{path: path, key: key, val: val, line: key.Line}, "known since Talos v1.12; before, kernel arguments are always those of the config", oldestMinor)
+		w.recordChange(legacyField{path: path, key: key, val: val, line: key.Line}, "added in Talos v1.12; earlier versions always use the config's kernel arguments", oldestMinor)
 	}
 }
 
@@ -147,11 +147,11 @@ func (w *rewriter) applyRule(r rule) {
 	r.move(w, f)
 
 	if isDelete(val) && len(w.writtenDocs) == 0 && len(w.notes) == notes && yamlnode.Get(w.current.root, strings.Split(r.path, ".")...) == nil {
-		w.addNote(ByHand, f, "deleting %s has no counterpart: delete the documents by their names, or what set it", r.path)
+		w.addNote(ByHand, f, "deleting %s has no equivalent: delete the documents by name, or the patch that set it", r.path)
 	}
 	for _, d := range w.docs {
 		if d.keptOwnValue {
-			w.addNote(Hint, f, "the %s of the same patch says otherwise, and its value stays", d.id())
+			w.addNote(Hint, f, "the %s in the same patch sets a different value, which is kept", d.id())
 			d.keptOwnValue = false
 		}
 	}
@@ -294,7 +294,7 @@ func (w *rewriter) keepOnConflict(f legacyField, kind string) bool {
 		return false
 	}
 	w.putBack(f.path, f.key, f.val)
-	w.addNote(ByHand, f, "only the older section has what stands here, and Talos refuses it beside the %s of the same patch: keep one", kind)
+	w.addNote(ByHand, f, "only the legacy section supports this, and it conflicts with the %s in the same patch: keep one", kind)
 	return true
 }
 

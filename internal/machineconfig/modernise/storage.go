@@ -11,7 +11,7 @@ import (
 
 func storageRules() []rule {
 	const volumes = "system volumes are encrypted by their VolumeConfig"
-	const registries = "registries are documents of their own"
+	const registries = "registries are separate documents"
 	return []rule{
 		{"machine.systemDiskEncryption.state", minorVolumeEncryption, 0, "", volumes, moveEncryptionOf("STATE")},
 		{"machine.systemDiskEncryption.ephemeral", minorVolumeEncryption, 0, "", volumes, moveEncryptionOf("EPHEMERAL")},
@@ -24,14 +24,14 @@ func storageRules() []rule {
 // keepDisks leaves machine.disks in place. A document would create new partitions, so disks with data cannot be migrated.
 func keepDisks(w *rewriter, f legacyField) {
 	w.putBack(f.path, f.key, f.val)
-	w.addNote(Hint, f, "machine.disks is deprecated; a UserVolumeConfig makes new partitions, so disks with data stay as they are")
+	w.addNote(Hint, f, "machine.disks is deprecated; a UserVolumeConfig creates new partitions, so disks with data are unchanged")
 }
 
 func moveEncryptionOf(volume string) func(*rewriter, legacyField) {
 	return func(w *rewriter, f legacyField) {
 		d := w.ensureDocument("VolumeConfig", volume, allNodes)
 		if yamlnode.Get(d.root, "encryption") != nil {
-			w.addNote(Hint, f, "the VolumeConfig %s of the same patch has the encryption; both at once are refused", volume)
+			w.addNote(Hint, f, "the VolumeConfig %s in the same patch sets encryption; Talos rejects having both", volume)
 			return
 		}
 		if f.val.Kind == yaml.MappingNode && yamlnode.Get(f.val, "provider") == nil && !isDelete(f.val) {
@@ -77,7 +77,7 @@ func moveMirrors(w *rewriter, f legacyField) {
 		if len(list.Content) > 0 {
 			d.set(key, list, "endpoints")
 		} else if override != nil {
-			w.addNote(ByHand, f, "overridePath belongs to each endpoint now: write it beside the url of those of %s", p[0].Value)
+			w.addNote(ByHand, f, "overridePath is now per endpoint: set it next to each url of %s", p[0].Value)
 		}
 
 		if key, skip := yamlnode.Delete(p[1], "skipFallback"); skip != nil {
@@ -152,7 +152,7 @@ func (w *rewriter) moveTLS(d *document, f legacyField) {
 func (w *rewriter) decodePEMNode(f legacyField, n *yaml.Node) *yaml.Node {
 	text, ok := decodeBase64PEM(n.Value)
 	if !ok {
-		w.addNote(ByHand, f, "a certificate or key that is a variable must be PEM now, not base64 of it")
+		w.addNote(ByHand, f, "a certificate or key in a variable must now be PEM, not base64")
 		return n
 	}
 	c := *n

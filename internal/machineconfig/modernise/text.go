@@ -108,7 +108,7 @@ func (p *parsedPatch) addDocument(c chunk, root *yaml.Node) error {
 		p.ops = append(p.ops, root.Content...)
 		return nil
 	case root.Kind != yaml.MappingNode:
-		return fleet.Errorf(fleet.Invalid, "patch: line %d: want a map or a list of operations, have %q", root.Line, p.vars.unmask(root.Value))
+		return fleet.Errorf(fleet.Invalid, "patch: line %d: expected a map or a list of operations, got %q", root.Line, p.vars.unmask(root.Value))
 	default:
 		if root.Style&yaml.FlowStyle != 0 {
 			p.vars.dropQuotes(root)

@@ -32,14 +32,14 @@ func (w *rewriter) rewriteTypedDocument(d *document) {
 		line := d.root.Line
 		w.current = w.ensureV1Alpha1()
 		if !b.turn(w, d) {
-			w.notes = append(w.notes, Note{Kind: ByHand, Line: line, Path: d.id(), Text: d.kind + " is known since Talos " + fleet.FormatMinor(b.since) + " and cannot be said for this version"})
+			w.notes = append(w.notes, Note{Kind: ByHand, Line: line, Path: d.id(), Text: d.kind + " requires Talos " + fleet.FormatMinor(b.since) + " and has no equivalent in this version"})
 			return
 		}
 		w.current.touched = true
 		d.root, d.raw = nil, ""
 		w.changes = append(w.changes, client.FieldRewrite{
 			Line: line, Path: d.id(), To: []string{"v1alpha1"},
-			Why: d.kind + " is known since Talos " + fleet.FormatMinor(b.since), Since: fleet.FormatMinor(oldestMinor),
+			Why: d.kind + " requires Talos " + fleet.FormatMinor(b.since), Since: fleet.FormatMinor(oldestMinor),
 		})
 		return
 	}
@@ -51,7 +51,7 @@ func (w *rewriter) rewriteTypedDocument(d *document) {
 		d.root.Content = append(d.root.Content[:i:i], append([]*yaml.Node{yamlnode.String("auto"), yamlnode.String("off")}, d.root.Content[i:]...)...)
 		w.changes = append(w.changes, client.FieldRewrite{
 			Line: line, Path: "HostnameConfig.auto", To: []string{"HostnameConfig"}, Since: fleet.FormatMinor(minorMultiDocument),
-			Why: "the generated HostnameConfig names the node by itself, and both at once are refused",
+			Why: "the generated HostnameConfig names the node automatically, and Talos rejects having both",
 		})
 	}
 }

@@ -67,7 +67,7 @@ func (w *rewriter) dropReservedArgs(version string) {
 				continue
 			}
 			if key, val := w.removeField(append(path[:len(path):len(path)], name)); key != nil {
-				w.recordChange(legacyField{path: s.path + ".extraArgs." + name, key: key, val: val, line: key.Line}, "Talos sets it itself", since)
+				w.recordChange(legacyField{path: s.path + ".extraArgs." + name, key: key, val: val, line: key.Line}, "managed by Talos", since)
 			}
 		}
 	}
@@ -81,7 +81,7 @@ func (w *rewriter) useCreateOpForCRIFile() {
 	for _, file := range yamlnode.Items(w.current.root, "machine", "files") {
 		if op := yamlnode.Get(file, "op"); op != nil && yamlnode.Text(file, "path") == criCustomizationPath && op.Value != "create" {
 			op.Value = "create"
-			w.recordChange(legacyField{path: "machine.files", line: file.Line}, "there is no such file to change any more", minorKubernetesDocs)
+			w.recordChange(legacyField{path: "machine.files", line: file.Line}, "the file no longer exists", minorKubernetesDocs)
 		}
 	}
 }

@@ -63,7 +63,7 @@ func (r Recipe) unsupportedVersionHint(minor int) string {
 	if r.Since != "" && minor < fleet.Minor(r.Since) {
 		return fmt.Sprintf("upgrade Talos to %s first", r.Since)
 	}
-	return "newer Talos versions do it without a patch"
+	return "newer Talos versions need no patch for this"
 }
 
 // Check returns the problems with the parameters on a Talos version. If there are none, Apply accepts them.
@@ -138,7 +138,7 @@ func (r Recipe) checkUnknownParams(params Params) []Problem {
 		} else if len(names) > 0 {
 			hint = "the parameters are " + strings.Join(names, ", ")
 		}
-		problems = append(problems, Problem{Parameter: name, Text: "this recipe has no such parameter", Hint: hint})
+		problems = append(problems, Problem{Parameter: name, Text: "unknown parameter", Hint: hint})
 	}
 	return problems
 }

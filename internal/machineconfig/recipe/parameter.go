@@ -100,12 +100,12 @@ func (p *Parameter) compile() (err error) {
 func (p *Parameter) resolve(minor int, params Params) (any, *Problem) {
 	given, ok := params[p.Name]
 	if ok && !p.containsMinor(minor) && !isEmpty(given) {
-		return nil, p.newProblem(fmt.Sprintf("it is for %s, not for Talos 1.%d", p.VersionRange, minor), "leave it out")
+		return nil, p.newProblem(fmt.Sprintf("it is for %s, not for Talos 1.%d", p.VersionRange, minor), "omit it")
 	}
 	if !ok || isEmpty(given) {
 		given = p.Default
 		if p.Required && given == nil && p.containsMinor(minor) {
-			return p.zeroValue(), p.newProblem("it is missing", p.validValuesHint())
+			return p.zeroValue(), p.newProblem("a value is required", p.validValuesHint())
 		}
 	}
 	if given == nil || !p.containsMinor(minor) {
@@ -150,7 +150,7 @@ func (p *Parameter) parse(minor int, given any) (any, *Problem) {
 
 	s, ok := scalarToString(given)
 	if !ok {
-		return nil, p.newProblem("it is one value, not a list or a map", p.validValuesHint())
+		return nil, p.newProblem("expected a single value, not a list or map", p.validValuesHint())
 	}
 	if p.Type == TypeEnum {
 		return p.parseEnum(minor, s)
@@ -162,7 +162,7 @@ func (p *Parameter) parse(minor int, given any) (any, *Problem) {
 func (p *Parameter) parseScalar(typ Type, s string) (any, *Problem) {
 	s, reason := p.normalize(typ, s)
 	if reason == "" && p.Pattern != "" && !p.patternRegexp.MatchString(variableRef.ReplaceAllString(s, "x1")) {
-		reason = "it has a form that is not understood"
+		reason = "invalid format"
 	}
 	if reason != "" {
 		return nil, p.newProblem(p.displayValue(s)+": "+reason, p.validValuesHint())
@@ -177,7 +177,7 @@ func (p *Parameter) parseEnum(minor int, s string) (any, *Problem) {
 	var names []string
 	for _, v := range p.Values {
 		if v.Value == s && !v.containsMinor(minor) {
-			return nil, p.newProblem(fmt.Sprintf("%q is for %s, not for Talos 1.%d", s, v.VersionRange, minor), "write "+p.formatEnumValues(minor))
+			return nil, p.newProblem(fmt.Sprintf("%q is for %s, not for Talos 1.%d", s, v.VersionRange, minor), "use "+p.formatEnumValues(minor))
 		}
 		if v.containsMinor(minor) {
 			names = append(names, v.Value)
@@ -186,7 +186,7 @@ func (p *Parameter) parseEnum(minor int, s string) (any, *Problem) {
 	if slices.Contains(names, s) {
 		return s, nil
 	}
-	return nil, p.newProblem(p.displayValue(s)+": it is none of the values it can have", "write "+p.formatEnumValues(minor))
+	return nil, p.newProblem(p.displayValue(s)+": unsupported value", "use "+p.formatEnumValues(minor))
 }
 
 // formatEnumValues lists the enum values available on a minor version, joined with "or".
@@ -204,7 +204,7 @@ func (p *Parameter) formatEnumValues(minor int) string {
 func (p *Parameter) parseList(given any) (any, *Problem) {
 	parts, ok := splitElements(given)
 	if !ok {
-		return nil, p.newProblem("it is a list", p.validValuesHint())
+		return nil, p.newProblem("expected a list", p.validValuesHint())
 	}
 	var out []string
 	for _, part := range parts {
@@ -215,7 +215,7 @@ func (p *Parameter) parseList(given any) (any, *Problem) {
 		out = append(out, v.(string))
 	}
 	if p.Required && len(out) == 0 {
-		return nil, p.newProblem("it is empty", p.validValuesHint())
+		return nil, p.newProblem("must not be empty", p.validValuesHint())
 	}
 	return out, nil
 }
@@ -229,7 +229,7 @@ func (p *Parameter) parseMap(given any) (any, *Problem) {
 	var out []Pair
 	for _, key := range slices.Sorted(maps.Keys(entries)) {
 		if singleLineProblem(key) != "" || key == "" || p.KeyPattern != "" && !p.keyRegexp.MatchString(key) {
-			return nil, p.newProblem(fmt.Sprintf("the key %q has a form that is not understood", key), p.validValuesHint())
+			return nil, p.newProblem(fmt.Sprintf("the key %q has an invalid format", key), p.validValuesHint())
 		}
 		v, problem := p.parseScalar(p.ElementType, entries[key])
 		if problem != nil {
@@ -239,7 +239,7 @@ func (p *Parameter) parseMap(given any) (any, *Problem) {
 		out = append(out, Pair{Key: key, Value: v.(string)})
 	}
 	if p.Required && len(out) == 0 {
-		return nil, p.newProblem("it is empty", p.validValuesHint())
+		return nil, p.newProblem("must not be empty", p.validValuesHint())
 	}
 	return out, nil
 }
@@ -254,7 +254,7 @@ func (p *Parameter) toStringMap(given any) (map[string]string, *Problem) {
 		for key, v := range m {
 			s, ok := scalarToString(v)
 			if !ok && v != nil {
-				return nil, p.newProblem(fmt.Sprintf("the value of %q is no single value", key), p.validValuesHint())
+				return nil, p.newProblem(fmt.Sprintf("the value of %q is not a single value", key), p.validValuesHint())
 			}
 			out[key] = s
 		}
@@ -263,15 +263,15 @@ func (p *Parameter) toStringMap(given any) (map[string]string, *Problem) {
 
 	parts, ok := splitElements(given)
 	if !ok {
-		return nil, p.newProblem("it is a map", p.validValuesHint())
+		return nil, p.newProblem("expected a map", p.validValuesHint())
 	}
 	for _, part := range parts {
 		key, value, found := strings.Cut(part, "=")
 		if key = strings.TrimSpace(key); !found {
-			return nil, p.newProblem(p.displayValue(part)+" is no key=value", p.validValuesHint())
+			return nil, p.newProblem(p.displayValue(part)+" is not key=value", p.validValuesHint())
 		}
 		if _, duplicate := out[key]; duplicate {
-			return nil, p.newProblem(fmt.Sprintf("the key %q is there twice", key), p.validValuesHint())
+			return nil, p.newProblem(fmt.Sprintf("duplicate key %q", key), p.validValuesHint())
 		}
 		out[key] = strings.TrimSpace(value)
 	}

@@ -96,7 +96,7 @@ func Get(name string) (Recipe, error) {
 		}
 		names = append(names, r.Name)
 	}
-	missing := fleet.Errorf(fleet.NotFound, "there is no recipe %q", name)
+	missing := fleet.Errorf(fleet.NotFound, "unknown recipe %q", name)
 	if near := fleet.SimilarWords(name, names); len(near) > 0 {
 		return Recipe{}, missing.WithHint("did you mean %s?", strings.Join(near, " or "))
 	}

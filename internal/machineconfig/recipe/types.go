@@ -59,7 +59,7 @@ func (p *Parameter) normalize(typ Type, s string) (normalized, reason string) {
 		}
 		mac, err := net.ParseMAC(s)
 		if err != nil || len(mac) != 6 {
-			return s, "it is no MAC address"
+			return s, "not a MAC address"
 		}
 		return mac.String(), ""
 	}
@@ -70,7 +70,7 @@ func (p *Parameter) normalize(typ Type, s string) (normalized, reason string) {
 // singleLineProblem returns why s is not a single line of text, or "".
 func singleLineProblem(s string) string {
 	if strings.ContainsFunc(s, func(r rune) bool { return unicode.IsControl(r) || r == '\u2028' || r == '\u2029' }) {
-		return "it has line ends or control characters"
+		return "contains line breaks or control characters"
 	}
 	return textProblem(s)
 }
@@ -80,7 +80,7 @@ func textProblem(s string) string {
 	if strings.ContainsFunc(s, func(r rune) bool {
 		return unicode.IsControl(r) && r != '\n' && r != '\t' || r == unicode.ReplacementChar
 	}) {
-		return "it has characters that are no text"
+		return "contains non-text characters"
 	}
 	return ""
 }
@@ -92,11 +92,11 @@ func (p *Parameter) normalizeInt(s string) (string, string) {
 	n, err := strconv.Atoi(s)
 	switch {
 	case err != nil:
-		return s, "it is no whole number"
+		return s, "not an integer"
 	case p.Min != nil && n < *p.Min:
-		return s, "it is too small"
+		return s, "too small"
 	case p.Max != nil && n > *p.Max:
-		return s, "it is too big"
+		return s, "too big"
 	}
 	return strconv.Itoa(n), ""
 }
@@ -107,7 +107,7 @@ func addressProblem(s string) string {
 		return addressCharactersProblem(s)
 	}
 	if a, err := netip.ParseAddr(s); err != nil || a.Zone() != "" {
-		return "it is no IP address"
+		return "not an IP address"
 	}
 	return ""
 }
@@ -115,12 +115,12 @@ func addressProblem(s string) string {
 func prefixProblem(s string) string {
 	if variableRef.MatchString(s) {
 		if !strings.Contains(s, "/") && !isSingleVariable(s) {
-			return "it has no prefix length"
+			return "missing prefix length"
 		}
 		return addressCharactersProblem(s)
 	}
 	if _, err := netip.ParsePrefix(s); err != nil {
-		return "it is no IP address with a prefix length"
+		return "not an IP address with a prefix length"
 	}
 	return ""
 }
@@ -129,7 +129,7 @@ var addressCharacters = regexp.MustCompile(`^[0-9a-fA-F.:/]*$`)
 
 func addressCharactersProblem(s string) string {
 	if !addressCharacters.MatchString(variableRef.ReplaceAllString(s, "")) {
-		return "around its variables it has characters that no address has"
+		return "contains characters that are invalid in an address"
 	}
 	return ""
 }
@@ -138,7 +138,7 @@ func addressCharactersProblem(s string) string {
 func describeCELError(err error) string {
 	if err != nil {
 		first, _, _ := strings.Cut(strings.TrimPrefix(err.Error(), "ERROR: <input>:"), "\n")
-		return "it is no expression about it: " + first
+		return "invalid expression: " + first
 	}
 	return ""
 }
@@ -147,15 +147,15 @@ func (p *Parameter) urlProblem(s string) string {
 	u, err := url.Parse(variableRef.ReplaceAllString(s, "1"))
 	switch {
 	case err != nil || u.Hostname() == "":
-		return "it is no URL with a host"
+		return "not a URL with a host"
 	case !slices.Contains(p.Schemes, u.Scheme):
-		return fmt.Sprintf("it begins with %s://", u.Scheme)
+		return fmt.Sprintf("unsupported scheme %s://", u.Scheme)
 	case u.User != nil:
-		return "it holds a user name, which would be shown"
+		return "contains a username, which would be exposed"
 	case p.RequiresPort && u.Port() == "":
-		return "it has no port"
+		return "missing port"
 	case p.RequiresPort && (u.Path != "" && u.Path != "/" || u.RawQuery != ""):
-		return "it has a path"
+		return "must not have a path"
 	}
 	return ""
 }
@@ -169,14 +169,14 @@ func certificatesProblem(s string) string {
 			break
 		}
 		if b.Type != "CERTIFICATE" {
-			return fmt.Sprintf("it holds a PEM block %q", b.Type)
+			return fmt.Sprintf("unexpected PEM block %q", b.Type)
 		}
 		if _, err := x509.ParseCertificate(b.Bytes); err != nil {
-			return "it holds a certificate that cannot be read"
+			return "contains an invalid certificate"
 		}
 	}
 	if n == 0 {
-		return "it holds no certificate"
+		return "contains no certificate"
 	}
 	return ""
 }
@@ -209,7 +209,7 @@ func (p *Parameter) displayValue(s string) string {
 	case p.Secret:
 		return "the value"
 	case len(s) > 60 || strings.Contains(s, "\n") || strings.Contains(s, "@"): // a password may precede the @
-		return "what was given"
+		return "the input"
 	}
 	return strconv.Quote(s)
 }
@@ -227,7 +227,7 @@ func (p *Parameter) validValuesHint() string {
 	form := map[Type]string{
 		TypeString: "one line of text", TypeText: "text", TypeSecret: "one line of text", TypeBool: "true or false", TypeAddress: "an IP address like 203.0.113.7",
 		TypePrefix: "an address with prefix length like 10.0.0.7/24", TypeMAC: "a MAC address like 0c:9d:92:11:22:33",
-		TypeCertificates: "certificates as PEM, -----BEGIN CERTIFICATE----- and what follows",
+		TypeCertificates: "PEM certificates, starting with -----BEGIN CERTIFICATE-----",
 		TypeDisk:         `an expression like !system_disk && disk.transport == "nvme"`, TypeMember: `an expression like disk.transport == "nvme" && disk.size > 100u * GiB`,
 	}[typ]
 	switch typ {
@@ -241,11 +241,11 @@ func (p *Parameter) validValuesHint() string {
 
 	switch p.Type {
 	case TypeList:
-		return "write a list, one a line or separated by commas; each is " + form
+		return "use a list, one per line or comma-separated; each is " + form
 	case TypeMap:
-		return "write key=value, one a line or separated by commas; each value is " + form
+		return "use key=value, one per line or comma-separated; each value is " + form
 	}
-	return "write " + form
+	return "use " + form
 }
 
 func (p *Parameter) formatBounds() string {
@@ -253,7 +253,7 @@ func (p *Parameter) formatBounds() string {
 	case p.Min != nil && p.Max != nil:
 		return fmt.Sprintf("a number from %d to %d", *p.Min, *p.Max)
 	case p.Min != nil:
-		return fmt.Sprintf("a number from %d up", *p.Min)
+		return fmt.Sprintf("a number of at least %d", *p.Min)
 	}
-	return "a whole number"
+	return "an integer"
 }

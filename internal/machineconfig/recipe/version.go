@@ -35,7 +35,7 @@ func (r VersionRange) String() string {
 	case r.Until != "":
 		return fmt.Sprintf("Talos up to %s", r.Until)
 	}
-	return "every Talos version"
+	return "all Talos versions"
 }
 
 func (r VersionRange) validate() error {
@@ -55,6 +55,6 @@ func parseMinor(version string) (int, error) {
 	if v, ok := fleet.ParseMinor(version); ok && v.Major == 1 && int(v.Minor) >= oldestMinor {
 		return int(v.Minor), nil
 	}
-	return 0, fleet.Errorf(fleet.Invalid, "Talos version %q is none that recipes know", version).
-		WithHint("write it as v1.14.1; the first supported is 1.%d", oldestMinor)
+	return 0, fleet.Errorf(fleet.Invalid, "recipes do not support Talos version %q", version).
+		WithHint("use a version like v1.14.1; the oldest supported is 1.%d", oldestMinor)
 }

@@ -91,13 +91,13 @@ func CheckNoPlaceholders(ref fleet.LayerRef, c *fleet.Contents) error {
 	for _, p := range c.Patches {
 		for i, line := range strings.Split(p.Text, "\n") {
 			if hasPlaceholder(line) {
-				return withPlaceholderHint(fleet.ErrorAt(fleet.PatchLocation{Layer: ref, Patch: p.Name, Line: i + 1, Reason: "a secret was taken out here"}))
+				return withPlaceholderHint(fleet.ErrorAt(fleet.PatchLocation{Layer: ref, Patch: p.Name, Line: i + 1, Reason: "a secret was redacted here"}))
 			}
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.Variables)) {
 		if hasPlaceholder(c.Variables[name]) {
-			return withPlaceholderHint(fleet.Errorf(fleet.Invalid, "%s: variable %s: a secret was taken out here", ref, name))
+			return withPlaceholderHint(fleet.Errorf(fleet.Invalid, "%s: variable %s: a secret was redacted here", ref, name))
 		}
 	}
 	return nil
@@ -109,7 +109,7 @@ func hasPlaceholder(text string) bool {
 
 func withPlaceholderHint(err *fleet.Error) error {
 	return err.
-		WithHint("type the secret itself, or leave that text as it was. --show-secrets shows the secrets, and the events note it")
+		WithHint("enter the actual secret, or leave the text unchanged. --show-secrets reveals secrets and records an event")
 }
 
 // legacyPlaceholder was used for secrets in some earlier texts, which users may have kept.

@@ -19,7 +19,7 @@ import (
 func Restore(edited, shown, config []byte) ([]byte, error) {
 	docs, err := yamlnode.Parse(string(edited), yamlnode.Patch)
 	if err != nil {
-		return nil, fleet.Errorf(fleet.Invalid, "%w", err).WithHint("correct the YAML")
+		return nil, fleet.Errorf(fleet.Invalid, "%w", err).WithHint("fix the YAML")
 	}
 	shownDocs, err := yamlnode.Parse(string(shown), yamlnode.Stored)
 	if err != nil {
@@ -27,7 +27,7 @@ func Restore(edited, shown, config []byte) ([]byte, error) {
 	}
 	originals, err := yamlnode.Parse(string(config), yamlnode.Stored)
 	if err != nil || len(originals) != len(shownDocs) {
-		return nil, fleet.Errorf(fleet.Internal, "a config and what is shown of it have other documents")
+		return nil, fleet.Errorf(fleet.Internal, "the config and its redacted copy have different documents")
 	}
 
 	var restored []*yaml.Node
@@ -39,7 +39,7 @@ func Restore(edited, shown, config []byte) ([]byte, error) {
 			}
 		}
 		if path := findPlaceholder(d, ""); path != "" {
-			return nil, withPlaceholderHint(fleet.Errorf(fleet.Invalid, "%s: a secret was taken out here, and the text around it has changed", path))
+			return nil, withPlaceholderHint(fleet.Errorf(fleet.Invalid, "%s: a secret was redacted here, and the text around it has changed", path))
 		}
 		restored = append(restored, d)
 	}

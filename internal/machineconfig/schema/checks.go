@@ -16,13 +16,13 @@ import (
 func (l *linter) reportUnavailable(n *yaml.Node, p *path, e *entry, subject, hint string) {
 	r, t := l.release, l.table
 	if last := e.releases[len(e.releases)-1].to; last < r {
-		l.addFinding(n, p, Error, Gone, fleet.Messagef("%s is gone since Talos %s", subject, t.formatRelease(last+1)),
+		l.addFinding(n, p, Error, Gone, fleet.Messagef("%s was removed in Talos %s", subject, t.formatRelease(last+1)),
 			fleet.Verbatim(strings.TrimSpace(e.talosHint)))
 		return
 	}
 	for _, s := range e.releases {
 		if s.from > r {
-			l.addFinding(n, p, Error, TooNew, fleet.Messagef("%s is known since Talos %s", subject, t.formatRelease(s.from)), fleet.Verbatim(hint))
+			l.addFinding(n, p, Error, TooNew, fleet.Messagef("%s requires Talos %s", subject, t.formatRelease(s.from)), fleet.Verbatim(hint))
 			return
 		}
 	}
@@ -52,7 +52,7 @@ func (l *linter) suggestField(e *entry, name string, fieldPath *path) string {
 
 	if l.kind != V1Alpha1 {
 		if l.kind == "UserVolumeConfig" && strings.HasPrefix(fieldPath.pattern(), "mount") {
-			return "leave it out: the volume is mounted at /var/mnt/" + cmp.Or(l.name, "NAME")
+			return "remove it: the volume is mounted at /var/mnt/" + cmp.Or(l.name, "NAME")
 		}
 		return ""
 	}
@@ -64,7 +64,7 @@ func (l *linter) suggestField(e *entry, name string, fieldPath *path) string {
 	}
 
 	if kinds := l.kindsWithField(name); len(kinds) > 0 {
-		return fmt.Sprintf("%s is a field of documents of their own: write one with `kind: %s`", name, strings.Join(kinds, "` or `kind: "))
+		return fmt.Sprintf("%s belongs in a separate document: add one with `kind: %s`", name, strings.Join(kinds, "` or `kind: "))
 	}
 	return ""
 }
@@ -175,7 +175,7 @@ func (t *table) deprecationHint(e *entry, r release) string {
 	case !t.findKind(repl.kinds[0]).existsIn(r):
 		return ""
 	}
-	return "write " + repl.hint
+	return "use " + repl.hint
 }
 
 // reportIfConflict reports a field that conflicts with a document in this text, or with a document that Talos generates. It
@@ -193,8 +193,8 @@ func (l *linter) reportIfConflict(repl *replacement, k, v *yaml.Node, fieldPath 
 		if !l.conflictsWith(doc, fieldPath.pattern()) {
 			continue
 		}
-		l.addFinding(k, fieldPath, Error, Conflict, fleet.Messagef("%s and the %s in line %d cannot both be", fieldPath, kind, doc.Line),
-			fleet.Messagef("leave it out, and write %s", repl.hint))
+		l.addFinding(k, fieldPath, Error, Conflict, fleet.Messagef("%s conflicts with the %s on line %d", fieldPath, kind, doc.Line),
+			fleet.Messagef("remove it, and use %s", repl.hint))
 		return true
 	}
 
@@ -205,10 +205,10 @@ func (l *linter) reportIfConflict(repl *replacement, k, v *yaml.Node, fieldPath 
 
 	subject := "configs"
 	if controlPlane {
-		subject = "control-plane configs"
+		subject = "control plane configs"
 	}
-	l.addFinding(k, fieldPath, Warning, Conflict, fleet.Messagef("the %s that Talos generates since v1.%d have %s, which refuses %s beside it",
-		subject, minor, withArticle(kind), fieldPath), fleet.Messagef("write %s", repl.hint))
+	l.addFinding(k, fieldPath, Warning, Conflict, fleet.Messagef("the %s that Talos generates since v1.%d have %s, which conflicts with %s",
+		subject, minor, withArticle(kind), fieldPath), fleet.Messagef("use %s", repl.hint))
 	return true
 }
 
@@ -266,9 +266,9 @@ func (l *linter) checkHostname(doc *yaml.Node) {
 	switch {
 	case auto != nil && !yamlnode.IsNull(auto):
 		l.addFinding(auto, (*path)(nil).field("auto"), Error, Conflict,
-			fleet.Messagef("hostname and auto: %s cannot be set at the same time", auto.Value), "write `auto: off`")
+			fleet.Messagef("hostname and auto: %s cannot be set at the same time", auto.Value), "set `auto: off`")
 	case !l.isCompleteConfig && !l.deletedKinds[l.kind]:
-		l.addFinding(name, p, Warning, Conflict, "the generated HostnameConfig has `auto: stable`, which refuses hostname beside it", "write `auto: off` too")
+		l.addFinding(name, p, Warning, Conflict, "the generated HostnameConfig has `auto: stable`, which conflicts with hostname", "set `auto: off` too")
 	}
 }
 
@@ -291,7 +291,7 @@ func (l *linter) checkKernelArgs(install *yaml.Node) {
 		f.Message = "machine.install.extraKernelArgs and grubUseUKICmdline cannot be used together"
 	case uki == nil && !l.isCompleteConfig && l.table.minor(l.release) < 14:
 		f.Problem = Conflict
-		f.Message = "the configs that Talos generates since v1.12 have grubUseUKICmdline, which refuses machine.install.extraKernelArgs beside it"
+		f.Message = "the configs that Talos generates since v1.12 have grubUseUKICmdline, which conflicts with machine.install.extraKernelArgs"
 	}
 }
 

@@ -92,7 +92,7 @@ func (t *table) completeField(e *entry, cur cursor, fieldPath *pathPattern, r re
 	if len(cur.path) == 0 && cur.kind == V1Alpha1 && !slices.Contains(cur.siblingKeys, "machine") && !slices.Contains(cur.siblingKeys, "cluster") {
 		head := client.Completion{
 			Label: "apiVersion", Insert: "apiVersion: v1alpha1\nkind: ",
-			Field: client.FieldInfo{Description: "Begins a document of its own kind.", Since: t.formatMinor(0)},
+			Field: client.FieldInfo{Description: "Starts a new document.", Since: t.formatMinor(0)},
 		}
 		return append(t.completeChildren(e, cur, fieldPath, r), filterCompletions([]client.Completion{head}, cur.word)...)
 	}

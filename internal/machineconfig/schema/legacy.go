@@ -25,7 +25,7 @@ var legacyFields = sync.OnceValue(func() map[string][]string {
 	return rows
 })
 
-const noLegacyFieldHint = "leave it out for this version, or upgrade Talos first"
+const noLegacyFieldHint = "remove it for this version, or upgrade Talos first"
 
 // legacyHintForDocument suggests legacy fields for a document whose kind the release lacks.
 func (l *linter) legacyHintForDocument(doc *yaml.Node) string {
@@ -45,9 +45,9 @@ func formatLegacyHint(legacy, missing []string) string {
 	if len(legacy) == 0 {
 		return noLegacyFieldHint
 	}
-	hint := "write " + strings.TrimSuffix(strings.Join(legacy, ", "), "[]") + " instead"
+	hint := "use " + strings.TrimSuffix(strings.Join(legacy, ", "), "[]") + " instead"
 	if len(missing) > 0 {
-		hint += "; this Talos has no field for " + unmask(strings.Join(missing, ", "))
+		hint += "; this Talos version has no field for " + unmask(strings.Join(missing, ", "))
 	}
 	return hint
 }

@@ -108,7 +108,7 @@ func (l *linter) checkDocument(doc *yaml.Node) {
 		return
 	}
 	if doc.Kind != yaml.MappingNode {
-		l.addFinding(doc, nil, Error, Syntax, fleet.Messagef("a document must be a map, this is %s", describeNode(doc)), "")
+		l.addFinding(doc, nil, Error, Syntax, fleet.Messagef("a document must be a map, not %s", describeNode(doc)), "")
 		return
 	}
 
@@ -150,9 +150,9 @@ func (l *linter) reportIfDropped(doc *yaml.Node) bool {
 	if l.isCompleteConfig {
 		return false
 	}
-	message, hint := "the document is empty, and is left out", ""
+	message, hint := "the document is empty and is ignored", ""
 	if kind := yamlnode.Get(doc, "kind"); kind != nil {
-		message, hint = "the document has no apiVersion and nothing but a name, and is left out", "write `apiVersion: v1alpha1` above `kind: "+unmask(kind.Value)+"`"
+		message, hint = "the document has only a name and no apiVersion, and is ignored", "add `apiVersion: v1alpha1` above `kind: "+unmask(kind.Value)+"`"
 	}
 	l.addFinding(doc, nil, Warning, MissingHeader, fleet.Verbatim(message), fleet.Verbatim(hint))
 	l.droppedDocs++
@@ -180,8 +180,8 @@ func (l *linter) checkHeader(doc *yaml.Node) *entry {
 	l.kind = unmask(kind.Value)
 	e := l.table.findKind(kind.Value)
 	if mistaken := findValueMistakenForKey(doc); mistaken != nil {
-		l.addFinding(mistaken, nil, Error, WrongValue, fleet.Messagef("Talos takes the value %q for the key of that name", mistaken.Value),
-			"choose another value, or write it above kind and apiVersion")
+		l.addFinding(mistaken, nil, Error, WrongValue, fleet.Messagef("Talos mistakes the value %q for the key of that name", mistaken.Value),
+			"choose another value, or move it above kind and apiVersion")
 		return nil
 	}
 
@@ -192,9 +192,9 @@ func (l *linter) checkHeader(doc *yaml.Node) *entry {
 		l.reportUnknownKind(doc, kind, version)
 		return nil
 	case version == nil && (!legacy || isDelete(doc)):
-		l.addFinding(kind, nil, Error, MissingHeader, "the document has no apiVersion", fleet.Messagef("write `apiVersion: v1alpha1` above `kind: %s`", e.name))
+		l.addFinding(kind, nil, Error, MissingHeader, "the document has no apiVersion", fleet.Messagef("add `apiVersion: v1alpha1` above `kind: %s`", e.name))
 	case version != nil && version.Value != "v1alpha1" && !hasVariable(version):
-		l.addFinding(version, nil, Error, WrongValue, fleet.Messagef("there is no %s of %s", unmask(version.Value), e.name), "write `apiVersion: v1alpha1`")
+		l.addFinding(version, nil, Error, WrongValue, fleet.Messagef("unknown apiVersion %s for %s", unmask(version.Value), e.name), "set `apiVersion: v1alpha1`")
 	}
 
 	return e
@@ -237,7 +237,7 @@ func (l *linter) missingKindHint(doc *yaml.Node) string {
 			fits = e.child(doc.Content[i].Value) != nil
 		}
 		if fits && found != "" {
-			return "write `apiVersion: v1alpha1` and `kind: ...` first"
+			return "add `apiVersion: v1alpha1` and `kind: ...` first"
 		}
 		if fits {
 			found = e.name
@@ -245,12 +245,12 @@ func (l *linter) missingKindHint(doc *yaml.Node) string {
 	}
 
 	if found == "" && l.table.find(V1Alpha1, "machine."+doc.Content[0].Value) != nil {
-		return "put it below `machine:`"
+		return "put it under `machine:`"
 	}
 	if found == "" && l.table.find(V1Alpha1, "cluster."+doc.Content[0].Value) != nil {
-		return "put it below `cluster:`"
+		return "put it under `cluster:`"
 	}
-	return "write `apiVersion: v1alpha1` and `kind: " + cmp.Or(found, "...") + "` first"
+	return "add `apiVersion: v1alpha1` and `kind: " + cmp.Or(found, "...") + "` first"
 }
 
 func (l *linter) reportUnknownKind(doc, kind, version *yaml.Node) {
@@ -258,7 +258,7 @@ func (l *linter) reportUnknownKind(doc, kind, version *yaml.Node) {
 	if near := closestName(kind.Value, l.kindNames()); near != "" {
 		hint = "did you mean " + near + "?"
 		if e := l.table.findKind(near); !e.existsIn(l.release) {
-			hint = "did you mean " + near + ", known since Talos " + l.table.formatRelease(e.releases[0].from) + "?"
+			hint = "did you mean " + near + ", added in Talos " + l.table.formatRelease(e.releases[0].from) + "?"
 		}
 	} else if version != nil && (yamlnode.Get(doc, "metadata") != nil || version.Value == "v1") {
 		hint = "put Kubernetes manifests into a KubeInlineManifestConfig"
@@ -289,7 +289,7 @@ func (l *linter) checkDuplicateDocument(doc *yaml.Node) {
 			return
 		}
 		if n := yamlnode.Get(other, "name"); l.kind == V1Alpha1 || (n == nil && l.name == "") || (n != nil && n.Value == l.name) {
-			l.addFinding(valueOrParent(doc, "kind"), nil, Error, DuplicateKey, fleet.Messagef("the document %s %s is there already", l.kind, l.name), "")
+			l.addFinding(valueOrParent(doc, "kind"), nil, Error, DuplicateKey, fleet.Messagef("duplicate document %s %s", l.kind, l.name), "")
 			return
 		}
 	}

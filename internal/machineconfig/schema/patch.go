@@ -23,11 +23,11 @@ func isDelete(n *yaml.Node) bool {
 // reportBadDirective reports a $patch that is not `delete`, or that appears in a complete config.
 func (l *linter) reportBadDirective(k, v *yaml.Node, fieldPath *path) {
 	if l.isCompleteConfig && v.Value == "delete" {
-		l.addFinding(k, fieldPath, Error, UnknownField, "$patch belongs into a patch, this is a whole config", "")
+		l.addFinding(k, fieldPath, Error, UnknownField, "$patch is valid only in a patch, not in a full config", "")
 		return
 	}
-	l.addFinding(v, fieldPath, Error, BadPatch, fleet.Messagef("Talos knows no `$patch: %s`", unmask(v.Value)),
-		"only `$patch: delete` is known; maps are merged and lists are appended without it")
+	l.addFinding(v, fieldPath, Error, BadPatch, fleet.Messagef("Talos does not support `$patch: %s`", unmask(v.Value)),
+		"only `$patch: delete` is supported; by default, maps are merged and lists are appended")
 }
 
 // checkDocumentDeletion checks `$patch: delete` on a document. Deleting a kind that this Talos lacks has no effect, and nothing
@@ -48,7 +48,7 @@ func (l *linter) checkFieldDeletion(fieldPath *path, n *yaml.Node) {
 	if fieldPath.inList() {
 		l.addFinding(valueOrParent(n, "$patch"), fieldPath.field("$patch"), Error, BadPatch,
 			fleet.Messagef("%s cannot be deleted, because it is inside a list", fieldPath),
-			"delete the whole element of the list, and add it again as it should be")
+			"delete the whole list element, and add it again with your changes")
 	}
 }
 
@@ -57,7 +57,7 @@ func (l *linter) checkElementDeletion(e *entry, n *yaml.Node, fieldPath *path) {
 	if fieldPath.parent.inList() {
 		l.addFinding(valueOrParent(n, "$patch"), fieldPath.field("$patch"), Error, BadPatch,
 			fleet.Messagef("%s cannot be deleted, because its list is inside a list", fieldPath),
-			"delete the whole element of the outer list, and add it again as it should be")
+			"delete the whole element of the outer list, and add it again with your changes")
 		return
 	}
 	i := 0
@@ -67,7 +67,7 @@ func (l *linter) checkElementDeletion(e *entry, n *yaml.Node, fieldPath *path) {
 	inner := e.children[0]
 	switch {
 	case i >= len(n.Content):
-		l.addFinding(valueOrParent(n, "$patch"), fieldPath.field("$patch"), Error, BadPatch, "nothing says which element is meant", "write one of its fields beside `$patch: delete`")
+		l.addFinding(valueOrParent(n, "$patch"), fieldPath.field("$patch"), Error, BadPatch, "no field identifies the element", "add one of its fields next to `$patch: delete`")
 	case inner.typeIn(l.release).typ != typeObject:
 		l.addFinding(n, fieldPath, Error, BadPatch, "only elements that are maps can be deleted", "")
 	case inner.child(n.Content[i].Value) == nil:
@@ -79,11 +79,11 @@ func (l *linter) checkElementDeletion(e *entry, n *yaml.Node, fieldPath *path) {
 func (l *linter) checkJSONPatch(docs []*yaml.Node) {
 	l.kind = V1Alpha1
 	if len(docs) > 1 {
-		l.addFinding(docs[1], nil, Error, BadPatch, "a patch by RFC 6902 has one document", "")
+		l.addFinding(docs[1], nil, Error, BadPatch, "an RFC 6902 patch must be a single document", "")
 	}
 	if l.table.minor(l.release) >= 12 && len(docs[0].Content) > 0 {
-		l.addFinding(docs[0], nil, Warning, Conflict, "patches by RFC 6902 cannot be used with configs of several documents, as Talos generates them since v1.12",
-			"write it as a strategic merge patch: the fields that change, where they are in the config")
+		l.addFinding(docs[0], nil, Warning, Conflict, "RFC 6902 patches cannot be used with multi-document configs, which Talos generates since v1.12",
+			"use a strategic merge patch: only the changed fields, nested as in the config")
 	}
 	for _, op := range docs[0].Content {
 		l.checkOperation(yamlnode.Resolve(op))
@@ -93,7 +93,7 @@ func (l *linter) checkJSONPatch(docs []*yaml.Node) {
 func (l *linter) checkOperation(op *yaml.Node) {
 	if op == nil || op.Kind != yaml.MappingNode {
 		if op != nil {
-			l.addFinding(op, nil, Error, BadPatch, "an operation of RFC 6902 is a map with op and path", "")
+			l.addFinding(op, nil, Error, BadPatch, "an RFC 6902 operation must be a map with op and path", "")
 		}
 		return
 	}
@@ -104,10 +104,10 @@ func (l *linter) checkOperation(op *yaml.Node) {
 	known := []string{"add", "remove", "replace", "move", "copy", "test"}
 	switch {
 	case name == nil:
-		l.addFinding(op, nil, Error, BadPatch, "the operation has no op", fleet.Messagef("write one of %s", strings.Join(known, ", ")))
+		l.addFinding(op, nil, Error, BadPatch, "the operation has no op", fleet.Messagef("use one of %s", strings.Join(known, ", ")))
 	case !slices.Contains(known, name.Value):
 		l.addFinding(name, nil, Error, BadPatch, fleet.Messagef("RFC 6902 has no operation %q", name.Value),
-			fleet.Messagef("write one of %s", strings.Join(known, ", ")))
+			fleet.Messagef("use one of %s", strings.Join(known, ", ")))
 	case (name.Value == "add" || name.Value == "replace") && value == nil:
 		l.addFinding(op, nil, Error, BadPatch, "the operation has no value", "")
 	case (name.Value == "move" || name.Value == "copy") && yamlnode.Get(op, "from") == nil:
@@ -156,7 +156,7 @@ func (l *linter) resolvePointer(n *yaml.Node) []pointerStep {
 	}
 	if n.Value[0] != '/' {
 		l.addFinding(n, nil, Error, BadPatch, fleet.Messagef("%q is not an RFC 6902 path", n.Value),
-			"it begins with / and has / between the fields: /machine/network")
+			"start with / and separate fields with /: /machine/network")
 		return nil
 	}
 	here := pointerStep{l.table.findKind(V1Alpha1), nil}
@@ -178,8 +178,8 @@ func (l *linter) resolveSegment(from pointerStep, s string, n *yaml.Node) (point
 	case typeList:
 		i, err := strconv.Atoi(s)
 		if err != nil && s != "-" {
-			l.addFinding(n, from.path, Error, BadPatch, fleet.Messagef("%s is a list, and %q is no place in it", from.path, s),
-				"write the number of the element, from 0, or - for behind the last")
+			l.addFinding(n, from.path, Error, BadPatch, fleet.Messagef("%s is a list, and %q is not a valid index", from.path, s),
+				"use a zero-based index, or - to append")
 			return pointerStep{}, false
 		}
 		return pointerStep{from.entry.children[0], from.path.index(i)}, true

@@ -24,7 +24,7 @@ const redactedMarker = "******"
 // checkScalar checks that Talos' decoder accepts a single value (or, for args, a list) for a type. The error describes the expected value.
 func checkScalar(f fieldType, n *yaml.Node) error {
 	if n.Kind != yaml.ScalarNode && f.typ != "args" {
-		return fmt.Errorf("wants %s, not %s", describeType(f), describeNode(n))
+		return fmt.Errorf("must be %s, not %s", describeType(f), describeNode(n))
 	}
 	switch f.typ {
 	case "string", "text", "cel", "disk type":
@@ -36,7 +36,7 @@ func checkScalar(f fieldType, n *yaml.Node) error {
 		return nil
 	case "base64":
 		if _, err := base64.StdEncoding.DecodeString(n.Value); err != nil && n.Value != redactedMarker {
-			return fmt.Errorf("wants base64, without spaces")
+			return fmt.Errorf("must be base64, without spaces")
 		}
 		return nil
 	case "args":
@@ -46,7 +46,7 @@ func checkScalar(f fieldType, n *yaml.Node) error {
 	if canDecode(f.typ, n) {
 		return nil
 	}
-	return fmt.Errorf("wants %s, not %q", describeType(f), n.Value)
+	return fmt.Errorf("must be %s, not %q", describeType(f), n.Value)
 }
 
 // checkText accepts any scalar except a date, which the YAML decoder treats as a separate type.
@@ -61,7 +61,7 @@ func checkText(f fieldType, n *yaml.Node) error {
 	if canDecodeAs[string](n) {
 		return nil
 	}
-	return fmt.Errorf("wants text: put quotes around %s", n.Value)
+	return fmt.Errorf("must be a string: put quotes around %s", n.Value)
 }
 
 // checkArgs accepts the value of a command-line flag: a string or a list of strings.
@@ -70,11 +70,11 @@ func checkArgs(f fieldType, n *yaml.Node) error {
 		return checkText(fieldType{typ: "string"}, n)
 	}
 	if n.Kind != yaml.SequenceNode {
-		return fmt.Errorf("wants %s, not %s", describeType(f), describeNode(n))
+		return fmt.Errorf("must be %s, not %s", describeType(f), describeNode(n))
 	}
 	for _, e := range n.Content {
 		if e = yamlnode.Resolve(e); e.Kind != yaml.ScalarNode {
-			return fmt.Errorf("wants a list of text, not of %s", describeNode(e))
+			return fmt.Errorf("list items must be strings, not %s", describeNode(e))
 		}
 	}
 	return nil

@@ -93,14 +93,14 @@ func DetectTemplate(text string, line int) (message, hint string) {
 	}
 	switch {
 	case strings.HasPrefix(strings.TrimSpace(lines[line-1]), "%{"):
-		return "%{ is from a template of Terraform", "save what Terraform makes of the template (templatefile), not the template"
+		return "%{ is Terraform template syntax", "save the rendered output (templatefile), not the template"
 	case strings.Contains(lines[line-1], "{{"):
-		return "{{ is from a template of Helm, talhelper or the like", renderTemplateHint
+		return "{{ is template syntax, as in Helm or talhelper", renderTemplateHint
 	}
 	return "", ""
 }
 
-const renderTemplateHint = "save what that tool makes of its template; ${hostname} and the like are filled in here"
+const renderTemplateHint = "save that tool's rendered output; variables such as ${hostname} are expanded here"
 
 func syntaxFinding(text string, err error) *Finding {
 	f := &Finding{Line: 1, Column: 1, Severity: Error, Problem: Syntax, Message: err.Error()}
@@ -109,14 +109,14 @@ func syntaxFinding(text string, err error) *Finding {
 		return f
 	}
 	if line := FindEllipsisLine(text); line > 0 {
-		f.Line, f.Message, f.Hint = line, "... stands for what a guide leaves out", fmt.Sprintf("remove line %d", line)
+		f.Line, f.Message, f.Hint = line, "... is a placeholder for omitted lines", fmt.Sprintf("remove line %d", line)
 		return f
 	}
 	var loadErr *yaml.LoadError
 	if errors.As(err, &loadErr) {
 		f.Line, f.Column, f.Message = max(loadErr.Mark.Line, 1), max(loadErr.Mark.Column, 1), unmask(loadErr.Message)
 		if strings.Contains(f.Message, "cannot start any token") {
-			f.Hint = "indent with spaces, and put quotes around text that begins with a sign"
+			f.Hint = "indent with spaces, and quote strings that begin with a special character"
 		}
 		if message, hint := DetectTemplate(text, f.Line); message != "" {
 			f.Message, f.Hint = message, hint

@@ -43,7 +43,7 @@ func (l *linter) checkValue(e *entry, n *yaml.Node, p *path) {
 			l.checkElement(e, item, p.index(i))
 		}
 	case f.typ == typeObject || f.typ == typeMap || f.typ == typeList:
-		l.addFinding(n, p, Error, WrongType, fleet.Messagef("%s wants %s, not %s", p, describeType(f), describeNode(n)), fleet.Verbatim(placeholderHint(n)))
+		l.addFinding(n, p, Error, WrongType, fleet.Messagef("%s must be %s, not %s", p, describeType(f), describeNode(n)), fleet.Verbatim(placeholderHint(n)))
 	default:
 		l.checkScalarValue(e, f, n, p)
 	}
@@ -57,7 +57,7 @@ func (l *linter) checkElement(e *entry, n *yaml.Node, p *path) {
 		if l.table.minor(l.release) < 14 {
 			severity = Warning // Talos accepts it, but may crash
 		}
-		l.addFinding(n, p, severity, WrongType, fleet.Messagef("%s is empty", p.String()), "leave it out, or write what belongs there")
+		l.addFinding(n, p, severity, WrongType, fleet.Messagef("%s is empty", p.String()), "remove it, or set a value")
 		return
 	}
 	if isDelete(n) && !l.isCompleteConfig {
@@ -108,7 +108,7 @@ func (l *linter) checkKnownField(c *entry, k, v *yaml.Node, fieldPath *path) {
 }
 
 func (l *linter) reportMergeKey(k *yaml.Node, fieldPath *path) {
-	l.addFinding(k, fieldPath, Error, UnknownField, "Talos does not know merge keys (<<)", "write the fields out, or repeat the whole value with an alias")
+	l.addFinding(k, fieldPath, Error, UnknownField, "Talos does not support merge keys (<<)", "list the fields explicitly, or repeat the whole value with an alias")
 }
 
 // checkDuplicateKeys reports duplicate and non-scalar keys.
@@ -117,11 +117,11 @@ func (l *linter) checkDuplicateKeys(n *yaml.Node, p *path) {
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		k := n.Content[i]
 		if yamlnode.Resolve(k).Kind != yaml.ScalarNode {
-			l.addFinding(k, p, Error, WrongType, fleet.Messagef("a key must be text, not %s", describeNode(yamlnode.Resolve(k))), "")
+			l.addFinding(k, p, Error, WrongType, fleet.Messagef("a key must be a string, not %s", describeNode(yamlnode.Resolve(k))), "")
 			continue
 		}
 		if first := seen[k.Value]; first != nil {
-			l.addFinding(k, p.field(k.Value), Error, DuplicateKey, fleet.Messagef("%s is there twice, first in line %d", p.field(k.Value), first.Line), "")
+			l.addFinding(k, p.field(k.Value), Error, DuplicateKey, fleet.Messagef("%s is already set on line %d", p.field(k.Value), first.Line), "")
 			continue
 		}
 		seen[k.Value] = k
@@ -132,7 +132,7 @@ func (l *linter) checkDuplicateKeys(n *yaml.Node, p *path) {
 func (l *linter) checkDateKeys(n *yaml.Node, p *path) {
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		if k := n.Content[i]; k.ShortTag() == "!!timestamp" {
-			l.addFinding(k, p.key(k.Value), Error, WrongType, fleet.Messagef("a key must be text: put quotes around %s", k.Value), "")
+			l.addFinding(k, p.key(k.Value), Error, WrongType, fleet.Messagef("a key must be a string: put quotes around %s", k.Value), "")
 		}
 	}
 }
@@ -170,15 +170,15 @@ func (l *linter) checkScalarValue(e *entry, f fieldType, n *yaml.Node, p *path) 
 	}
 
 	if hint := placeholderHint(n); hint != "" {
-		l.addFinding(n, p, Warning, WrongValue, fleet.Messagef("%s: %s stands for something else", p.String(), n.Value), fleet.Verbatim(hint))
+		l.addFinding(n, p, Warning, WrongValue, fleet.Messagef("%s: %s is a placeholder", p.String(), n.Value), fleet.Verbatim(hint))
 		return
 	}
 	if strings.HasPrefix(f.typ, "size") && strings.HasPrefix(n.Value, "-") && l.table.minor(l.release) < 13 {
-		l.addFinding(n, p, Error, TooNew, fleet.Messagef("%s: sizes below zero are known since Talos v1.13", p.String()), "")
+		l.addFinding(n, p, Error, TooNew, fleet.Messagef("%s: negative sizes require Talos v1.13", p.String()), "")
 	}
 
 	if n.Value == "init" && l.kind == V1Alpha1 && p.pattern() == "machine.type" {
-		l.addFinding(n, p, Warning, WrongValue, "machine.type: a node of type init starts an etcd of its own on an empty disk, beside that of its cluster", "write controlplane")
+		l.addFinding(n, p, Warning, WrongValue, "machine.type: with an empty disk, a node of type init bootstraps a second etcd cluster", "use controlplane")
 		return
 	}
 
@@ -198,7 +198,7 @@ func placeholderHint(n *yaml.Node) string {
 	if n.Kind != yaml.ScalarNode || !placeholder.MatchString(n.Value) {
 		return ""
 	}
-	return "write your own value in the place of " + n.Value
+	return "use your own value instead of " + n.Value
 }
 
 // allowedValues returns the values that Talos allows for a string field after decoding, and the severity of any other value. It

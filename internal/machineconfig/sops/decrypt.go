@@ -148,7 +148,7 @@ func (d *document) decryptDataKey(keys func() ([]age.Identity, error)) (dataCiph
 	case len(d.meta.KeyGroups) > 0:
 		return dataCipher{}, d.errorf(d.root.Line, "the file is encrypted for key groups, which only sops can combine").WithHint("%s", PipeHint())
 	case len(d.meta.Age) == 0:
-		return dataCipher{}, d.errorf(d.root.Line, "the file is encrypted for PGP or a key service, and for no age or SSH key").WithHint("%s", PipeHint())
+		return dataCipher{}, d.errorf(d.root.Line, "the file is encrypted for PGP or a key service, not for an age or SSH key").WithHint("%s", PipeHint())
 	}
 	identities, err := keys()
 	if err != nil {
@@ -212,7 +212,7 @@ func (d *document) decrypt(c dataCipher, mac io.Writer) (err error) {
 		return ""
 	}
 	if !d.removeMetadata() || !d.replaceCiphertexts(values, decryptComment) {
-		return d.errorf(d.root.Line, "the file is not laid out as sops writes it").WithHint("%s", PipeHint())
+		return d.errorf(d.root.Line, "the file is not in the format that sops writes").WithHint("%s", PipeHint())
 	}
 	return nil
 }

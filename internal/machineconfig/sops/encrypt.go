@@ -83,7 +83,7 @@ func joinPath(path []string) string { return strings.Join(path, ":") + ":" }
 
 func encryptDataKey(key []byte, recipients []string) (all []encryptedKey, err error) {
 	if len(recipients) == 0 {
-		return nil, fleet.Errorf(fleet.Invalid, "encrypting needs a recipient").WithHint("give an age or SSH public key")
+		return nil, fleet.Errorf(fleet.Invalid, "encryption requires a recipient").WithHint("pass an age or SSH public key")
 	}
 	for _, text := range recipients {
 		recipient, err := agekey.ParseRecipient(text)

@@ -13,7 +13,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/agekey"
 )
 
-const otherKeyPlaces = "SOPS_AGE_KEY, SOPS_AGE_SSH_PRIVATE_KEY_FILE, sops/age/keys.txt in your config folder, ~/.ssh/id_ed25519 and ~/.ssh/id_rsa"
+const otherKeyPlaces = "SOPS_AGE_KEY, SOPS_AGE_SSH_PRIVATE_KEY_FILE, sops/age/keys.txt in your config directory, ~/.ssh/id_ed25519 and ~/.ssh/id_rsa"
 
 // Keys returns the secret keys from the variables and files that sops reads. A variable without a usable key is an error; a default
 // file without one is skipped. Keys runs no program, and asks for no passphrase.
@@ -32,7 +32,7 @@ func Keys(getenv func(string) string) (all []age.Identity, err error) {
 		identities, err := agekey.ParseIdentities(key)
 		if err != nil {
 			return nil, fleet.Errorf(fleet.Invalid, "%s has no usable key: %v", variable, err).
-				WithHint("correct it. For a key with a passphrase or plugin: %s", PipeHint())
+				WithHint("fix it. For a key with a passphrase or plugin: %s", PipeHint())
 		}
 		all = append(all, identities...)
 	}

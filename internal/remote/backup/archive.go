@@ -41,7 +41,7 @@ func Decrypt(src io.Reader, key []byte) (io.Reader, error) {
 	}
 	plain, err := age.Decrypt(src, identities...)
 	if _, wrongKey := errors.AsType[*age.NoIdentityMatchError](err); wrongKey {
-		return nil, fleet.Errorf(fleet.Refused, "this key does not open the backup").WithHint("use the key of the recipient that the backup was made for")
+		return nil, fleet.Errorf(fleet.Refused, "this key cannot decrypt the backup").WithHint("use the key of the recipient that the backup was encrypted for")
 	}
 	if err != nil {
 		return nil, fleet.Errorf(fleet.Invalid, "this is not a backup, or it is truncated: %w", err)

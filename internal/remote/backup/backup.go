@@ -46,7 +46,7 @@ func PrepareDestination(p fleet.BackupPlan) error {
 // because its credentials are gone.
 func OpenDestinationOf(p fleet.BackupPlan, b fleet.Backup) (Destination, error) {
 	if fleet.IsBucket(b.Destination) && b.Destination != p.Destination {
-		return nil, fleet.Errorf(fleet.Refused, "%s is in %s, which is no longer the target of the backup plan", b.Name, b.Destination).WithHint("fetch or delete it there yourself")
+		return nil, fleet.Errorf(fleet.Refused, "%s is in %s, which is no longer the backup destination", b.Name, b.Destination).WithHint("download or delete it there manually")
 	}
 	if b.Destination == p.Destination {
 		return OpenDestination(p)

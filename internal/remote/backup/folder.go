@@ -43,9 +43,9 @@ func (f folder) checkMounted() error {
 		if err := f.checkPersistent(); err != nil {
 			return err
 		}
-		return fleet.Errorf(fleet.Unavailable, "folder for backups: %s has changed since the plan was saved: it has no file %s", string(f), markerFile).
-			WithHint("is its disk mounted? If several managers run, all need the same folder, or S3 storage. "+
-				"To start over with this folder: %s", fleet.Command("cluster backup plan", fleet.NamePlaceholder, "--to="+string(f)))
+		return fleet.Errorf(fleet.Unavailable, "backup directory: %s has changed since the schedule was saved: the file %s is missing", string(f), markerFile).
+			WithHint("check that its disk is mounted. Multiple replicas need a shared directory or S3 storage. "+
+				"To start over with this directory: %s", fleet.Command("cluster backup plan", fleet.NamePlaceholder, "--to="+string(f)))
 	}
 	return nil
 }
@@ -101,7 +101,7 @@ func (f folder) Open(_ context.Context, name string) (io.ReadCloser, int64, erro
 		if err := f.checkMounted(); err != nil {
 			return nil, 0, err
 		}
-		return nil, 0, fleet.Errorf(fleet.NotFound, "%s is not in %s any more", name, string(f)).WithHint("it was deleted or moved: use another backup")
+		return nil, 0, fleet.Errorf(fleet.NotFound, "%s is no longer in %s", name, string(f)).WithHint("it was deleted or moved: use another backup")
 	}
 	if err != nil {
 		return nil, 0, f.wrapError(err)
@@ -137,18 +137,18 @@ func (f folder) Remove(_ context.Context, name string) error {
 }
 
 func (f folder) wrapError(err error) error {
-	kind, hint := fleet.Unavailable, "look at the folder on the machine that the manager runs on"
+	kind, hint := fleet.Unavailable, "check the directory on the manager's host"
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		kind = fleet.NotFound
 	case errors.Is(err, syscall.EROFS):
-		hint = "a manager from a package or in a container writes below its data folder only: choose a folder there, and mount the disk of the backups to it"
+		hint = "a packaged or containerized manager can write only to its data directory: choose a subdirectory, and mount the backup disk there"
 	case errors.Is(err, fs.ErrPermission):
-		hint = "let the manager's user write there"
+		hint = "grant the manager's user write access"
 	case errors.Is(err, syscall.ENOSPC):
-		hint = "make room there, or keep fewer backups"
+		hint = "free up space, or keep fewer backups"
 	}
-	return fleet.Errorf(kind, "folder for backups: %w", err).WithHint("%s", hint)
+	return fleet.Errorf(kind, "backup directory: %w", err).WithHint("%s", hint)
 }
 
 // contextReader fails once its context ends.

@@ -19,8 +19,8 @@ func (f folder) checkPersistent() error {
 	if err != nil || !isOnEmptyDir(resolved, string(mounts)) {
 		return nil
 	}
-	return fleet.Errorf(fleet.Refused, "folder for backups: Kubernetes deletes %s with the pod of the manager, at its next update", string(f)).
-		WithHint("use S3 storage, as https://fsn1.your-objectstorage.com/BUCKET, or a volume that all replicas of the manager mount")
+	return fleet.Errorf(fleet.Refused, "backup directory: Kubernetes deletes %s with the manager's pod at the next update", string(f)).
+		WithHint("use S3 storage, like https://fsn1.your-objectstorage.com/BUCKET, or a volume that all manager replicas mount")
 }
 
 // isOnEmptyDir reports whether folder is on an emptyDir volume. mounts is in the format of proc_pid_mountinfo(5): the fourth

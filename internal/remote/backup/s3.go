@@ -77,16 +77,16 @@ func (s *s3Storage) wrapError(err error) error {
 	kind, hint := fleet.Unavailable, "check that the manager can reach the storage"
 	switch minio.ToErrorResponse(err).Code {
 	case minio.NoSuchKey:
-		kind, hint = fleet.NotFound, "somebody has deleted it there"
+		kind, hint = fleet.NotFound, "it was deleted from the bucket"
 	case minio.NoSuchBucket, "InvalidBucketName":
-		kind, hint = fleet.Invalid, "make the bucket, or name another one"
+		kind, hint = fleet.Invalid, "create the bucket, or specify another one"
 	case minio.AccessDenied, "InvalidAccessKeyId", "SignatureDoesNotMatch":
 		kind, hint = fleet.Forbidden, "enter the access key again; it must be allowed to read, write and delete in the bucket"
 	case "InvalidRequest":
-		kind, hint = fleet.Invalid, "the storage answers, but refuses the request: check the region of the plan and the settings of the bucket"
+		kind, hint = fleet.Invalid, "the storage rejected the request: check the schedule's region and the bucket settings"
 	case "ObjectLockedByBucketPolicy", "RetentionPolicyNotMet": // Cloudflare R2, Google Cloud Storage
 		err = fmt.Errorf("%w: %w", ErrLocked, err)
-		kind, hint = fleet.Refused, "it can be neither replaced nor deleted until its retention ends; a new backup gets a file of its own"
+		kind, hint = fleet.Refused, "it cannot be replaced or deleted until its retention expires; new backups use new files"
 	}
 	return fleet.Errorf(kind, "storage %s: %w", s.displayURL, err).WithHint("%s", hint)
 }

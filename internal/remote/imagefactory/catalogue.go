@@ -76,7 +76,7 @@ func (c *Client) LatestRelease(ctx context.Context, upTo string) (string, error)
 		}
 	}
 	if newest.IsZero() {
-		return "", fleet.Errorf(fleet.NotFound, "image factory: it builds no release up to %s", upTo).WithHint("is %s an image factory?", c.base)
+		return "", fleet.Errorf(fleet.NotFound, "image factory: no release up to %s is available", upTo).WithHint("check that %s is an Image Factory", c.base)
 	}
 	return newest.String(), nil
 }

@@ -44,8 +44,8 @@ func New(baseURL string, httpClient *http.Client) (*Client, error) {
 	}
 	base, err := url.Parse(strings.TrimRight(baseURL, "/"))
 	if err != nil || base.Host == "" || (base.Scheme != "http" && base.Scheme != "https") {
-		return nil, fleet.Errorf(fleet.Invalid, "image factory: %q is not the address of one", baseURL).
-			WithHint("use an address like %s", DefaultURL)
+		return nil, fleet.Errorf(fleet.Invalid, "image factory: invalid URL %q", baseURL).
+			WithHint("use a URL like %s", DefaultURL)
 	}
 	if httpClient == nil {
 		httpClient = &http.Client{Timeout: time.Minute}
@@ -88,8 +88,8 @@ func (c *Client) CreateSchematic(ctx context.Context, yaml string) (string, erro
 		return "", c.wrapError(ctx, err, "create a schematic")
 	}
 	if created.ID != want { // installer names are built from the ID that we compute
-		return "", fleet.Errorf(fleet.Internal, "image factory: it calls schematic %s %q", want, created.ID).
-			WithHint("the factory is newer than this talos-manager, or %s is none", c.base)
+		return "", fleet.Errorf(fleet.Internal, "image factory: expected schematic ID %s, got %q", want, created.ID).
+			WithHint("the factory is newer than this talos-manager, or %s is not an Image Factory", c.base)
 	}
 	return created.ID, nil
 }
@@ -150,19 +150,19 @@ func (c *Client) InstallerImage(schematicID, version, platform string) string {
 func (c *Client) CheckImage(ctx context.Context, imageURL string) (int64, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodHead, imageURL, nil)
 	if err != nil {
-		return 0, fleet.Errorf(fleet.Invalid, "image %s cannot be asked for", fleet.RedactURL(imageURL)) // err contains the full URL
+		return 0, fleet.Errorf(fleet.Invalid, "invalid image URL %s", fleet.RedactURL(imageURL)) // err contains the full URL
 	}
 	resp, err := c.http.Do(req)
 	if e, ok := errors.AsType[*url.Error](err); ok { // its text contains the full URL
 		err = e.Err
 	}
 	if err != nil {
-		return 0, c.wrapError(ctx, err, "look for image %s", fleet.RedactURL(imageURL))
+		return 0, c.wrapError(ctx, err, "look up image %s", fleet.RedactURL(imageURL))
 	}
 	resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
 		err = &client.HTTPError{Code: resp.StatusCode, Message: http.StatusText(resp.StatusCode)}
-		return 0, c.wrapError(ctx, err, "look for image %s", fleet.RedactURL(imageURL))
+		return 0, c.wrapError(ctx, err, "look up image %s", fleet.RedactURL(imageURL))
 	}
 	return resp.ContentLength, nil
 }
@@ -177,20 +177,20 @@ func (c *Client) wrapError(ctx context.Context, err error, format string, args .
 		return fmt.Errorf("%s: %w", action, context.Cause(ctx))
 	}
 
-	kind, hint := fleet.Unavailable, fmt.Sprintf("check that this machine reaches %s, or try again later", c.base)
+	kind, hint := fleet.Unavailable, fmt.Sprintf("check that %s is reachable, or try again later", c.base)
 	if client.IsInvalidSchematicError(err) { // any 400
-		kind, hint = fleet.Invalid, "correct the schematic; Talos versions differ in the extensions they have"
+		kind, hint = fleet.Invalid, "fix the schematic; available extensions vary by Talos version"
 	}
 	if e, ok := errors.AsType[*client.HTTPError](err); ok {
 		switch e.Code {
 		case http.StatusNotFound:
 			kind, hint = fleet.NotFound, "check the Talos version, and that the schematic was created at "+c.base.String()
 		case http.StatusUnauthorized, http.StatusForbidden:
-			kind, hint = fleet.Forbidden, "the factory needs a login, and talos-manager has none"
+			kind, hint = fleet.Forbidden, "the factory requires credentials, and talos-manager has none"
 		case http.StatusBadRequest:
-			kind, hint = fleet.Invalid, "correct the schematic; Talos versions differ in the extensions they have, and factories in the fields they know"
+			kind, hint = fleet.Invalid, "fix the schematic; extensions vary by Talos version, and supported fields by factory"
 		case http.StatusPaymentRequired, http.StatusMethodNotAllowed:
-			kind, hint = fleet.Invalid, "the factory does not offer this"
+			kind, hint = fleet.Invalid, "the factory does not support this"
 		}
 	}
 
@@ -206,7 +206,7 @@ func checkVersion(version string) error {
 	if quirks.New(version).Version() != nil {
 		return nil
 	}
-	return fleet.Errorf(fleet.Invalid, "%q is not a Talos version", version).WithHint("write it like v1.14.1")
+	return fleet.Errorf(fleet.Invalid, "%q is not a Talos version", version).WithHint("use a version like v1.14.1")
 }
 
 // checkSchematicID checks that id is a SHA-256 in hex.
@@ -214,7 +214,7 @@ func checkSchematicID(id string) error {
 	if len(id) == 64 && strings.Trim(id, "0123456789abcdef") == "" {
 		return nil
 	}
-	return fleet.Errorf(fleet.Invalid, "%q is not the id of a schematic", id)
+	return fleet.Errorf(fleet.Invalid, "%q is not a schematic ID", id)
 }
 
 // versionTag returns version with a leading v.

@@ -30,8 +30,8 @@ func (c *Client) KernelCommandLine(ctx context.Context, schematicID, version, pl
 	}
 	line := strings.TrimSpace(string(respBody))
 	if !strings.Contains(line, "talos.platform=") {
-		return "", fleet.Errorf(fleet.Unavailable, "image factory: the kernel command line of schematic %s is none of Talos'", schematicID).
-			WithHint("check that %s is an image factory", c.base)
+		return "", fleet.Errorf(fleet.Unavailable, "image factory: the kernel command line of schematic %s is not for Talos", schematicID).
+			WithHint("check that %s is an Image Factory", c.base)
 	}
 	return line, nil
 }

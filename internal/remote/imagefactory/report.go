@@ -20,7 +20,7 @@ func (c *Client) CheckSupport(ctx context.Context, custom fleet.Customization, v
 	features := quirks.New(version)
 	if custom.MachineConfig != "" && !features.SupportsEmbeddedConfig() {
 		r.Missing = append(r.Missing, client.MissingPart{
-			Kind: "feature", Name: "embeddedMachineConfiguration", Text: "Talos takes embedded machine configs since v1.12",
+			Kind: "feature", Name: "embeddedMachineConfiguration", Text: "embedded machine configs require Talos v1.12",
 		})
 	}
 
@@ -39,7 +39,7 @@ func (c *Client) CheckSupport(ctx context.Context, custom fleet.Customization, v
 	}
 	if !features.SupportsOverlay() {
 		r.Missing = append(r.Missing, client.MissingPart{
-			Kind: "overlay", Name: custom.Overlay.Name, Text: "Talos takes overlays since v1.7",
+			Kind: "overlay", Name: custom.Overlay.Name, Text: "overlays require Talos v1.7",
 		})
 		return r, nil
 	}
@@ -76,7 +76,7 @@ func checkExtension(r *client.SchematicReport, name string, offered []client.Ext
 	m := client.MissingPart{Kind: "extension", Name: name}
 	for oldName, alias := range extensionAliases() {
 		if alias == name && has(oldName) {
-			m.Text, m.Nearest = "this version has it by its old name", []string{oldName}
+			m.Text, m.Nearest = "this version uses its old name", []string{oldName}
 		}
 	}
 	if m.Nearest == nil {
@@ -141,12 +141,12 @@ func UnsupportedError(action string, r client.SchematicReport) error {
 		}
 		texts = append(texts, text)
 		if len(m.Nearest) > 0 {
-			hints = append(hints, "instead of "+m.Name+" there is "+strings.Join(m.Nearest, ", "))
+			hints = append(hints, "instead of "+m.Name+" try "+strings.Join(m.Nearest, ", "))
 		}
 	}
-	err := fleet.Errorf(fleet.Invalid, "%s: the image factory has for Talos %s no %s", action, r.TalosVersion, strings.Join(texts, ", "))
+	err := fleet.Errorf(fleet.Invalid, "%s: for Talos %s, the Image Factory has no %s", action, r.TalosVersion, strings.Join(texts, ", "))
 	if len(hints) == 0 {
-		return err.WithHint("what it has: %s", fleet.Command("schematic extensions", "", "--talos-version", r.TalosVersion))
+		return err.WithHint("list available extensions: %s", fleet.Command("schematic extensions", "", "--talos-version", r.TalosVersion))
 	}
 	return err.WithHint("%s", strings.Join(hints, "; "))
 }

@@ -101,7 +101,7 @@ func FormatSchematic(c fleet.Customization) (string, error) {
 	if c.Bootloader != "" && c.Bootloader != "auto" {
 		kind, err := imageropts.BootloaderKindString(c.Bootloader)
 		if err != nil {
-			return "", fleet.Errorf(fleet.Invalid, "schematic: bootloader %q", c.Bootloader).WithHint("write auto, dual-boot, sd-boot or grub")
+			return "", fleet.Errorf(fleet.Invalid, "schematic: invalid bootloader %q", c.Bootloader).WithHint("use auto, dual-boot, sd-boot or grub")
 		}
 		d.Customization.Bootloader = kind
 	}
@@ -158,7 +158,7 @@ func (c *Client) WithKernelArg(yaml, arg string) (string, error) {
 	return string(out), err
 }
 
-const schematicDocsHint = "see https://docs.siderolabs.com/talos/latest/platform-specific-installations/boot-assets for what a schematic may say"
+const schematicDocsHint = "see https://docs.siderolabs.com/talos/latest/platform-specific-installations/boot-assets for the schematic format"
 
 // parseDocument parses strictly: it allows one YAML document and no unknown fields.
 func parseDocument(text string) (*document, error) {
@@ -182,7 +182,7 @@ func parseDocument(text string) (*document, error) {
 	}
 
 	if d.Owner != "" {
-		return nil, fleet.Errorf(fleet.Invalid, "schematic: owner: only factories with logins know owners, and talos-manager does not log in").WithHint("remove it")
+		return nil, fleet.Errorf(fleet.Invalid, "schematic: owner: requires an authenticated factory, which talos-manager does not support").WithHint("remove it")
 	}
 	return d, nil
 }
@@ -199,9 +199,9 @@ func wrapParseError(err error) error {
 		"overlay", "image", "name", "options", "customization", "embeddedMachineConfiguration", "extraKernelArgs", "meta", "key", "value",
 		"systemExtensions", "officialExtensions", "bootloader", "secureboot", "includeWellKnownCertificates", "enrollKeys", "diskImage", "sectorSize",
 	}
-	e := fleet.Errorf(fleet.Invalid, "schematic: %s: there is no field %s here", found[1], found[2])
+	e := fleet.Errorf(fleet.Invalid, "schematic: %s: unknown field %s", found[1], found[2])
 	if similar := fleet.SimilarWords(found[2], known); len(similar) > 0 {
-		return e.WithHint("write %s", strings.Join(similar, " or "))
+		return e.WithHint("use %s", strings.Join(similar, " or "))
 	}
 	return e.WithHint(schematicDocsHint)
 }

@@ -28,7 +28,7 @@ var secretPatterns = []secretPattern{
 	{"a signed token (JWT)", regexp.MustCompile(`\beyJ[A-Za-z0-9_-]{8,}\.eyJ[A-Za-z0-9_-]{8,}\.`)},
 	{"a password in a URL", regexp.MustCompile(`://[^/\s:@]*:[^/\s@$][^/\s@]*@`)},
 	{"a token in a URL", regexp.MustCompile(`://[^/\s:@$]{20,}@`)},
-	{"a join token of SideroLink", regexp.MustCompile(`(?i)\bjoin_?token["']?\s*[=:]\s*["']?[^\s"'$]`)},
+	{"a SideroLink join token", regexp.MustCompile(`(?i)\bjoin_?token["']?\s*[=:]\s*["']?[^\s"'$]`)},
 	{"a whole machine config", regexp.MustCompile(`^` + regexp.QuoteMeta(constants.KernelParamConfig) + `\.(inline|early)=`)},
 	{"a password, token or key", regexp.MustCompile(`(?i)(passw(or)?d|passphrase|secret|token|credentials?|(auth|private|preshared|api|access)[_-]?key|\bpsk|\bkeydata)["']?\s*[=:]\s*["']?[^\s"'$]`)},
 }
@@ -47,7 +47,7 @@ func detectSecret(text string) string {
 		}
 	}
 	if found := joinTokenPattern.FindStringSubmatch(text); found != nil && strings.ContainsAny(found[1], "0123456789") {
-		return "a join token of Talos or Kubernetes"
+		return "a Talos or Kubernetes join token"
 	}
 	for _, encoded := range base64PEM.FindAllString(text, -1) {
 		head := encoded[:min(len(encoded), 80)/4*4]
@@ -70,10 +70,10 @@ func (d *document) checkNoSecrets() error {
 		}
 		hint := "put secrets into the machine config instead"
 		switch {
-		case strings.HasPrefix(kind, "a join token of SideroLink"):
-			hint = "give the address in a SideroLinkConfig document of the machine config instead"
+		case strings.HasPrefix(kind, "a SideroLink join token"):
+			hint = "set the URL in a SideroLinkConfig document of the machine config instead"
 		case strings.HasPrefix(name, constants.KernelParamConfig):
-			hint = "leave " + name + " out: talos-manager sets it when it installs, with a code for each machine"
+			hint = "remove " + name + ": talos-manager sets it during the install, with a code for each machine"
 		}
 		location := fmt.Sprintf("extraKernelArgs[%d]", i)
 		if end := strings.IndexAny(arg, "=:"); end >= 0 { // otherwise the whole argument may be the secret
@@ -84,7 +84,7 @@ func (d *document) checkNoSecrets() error {
 
 	for i, m := range d.Customization.Meta {
 		if kind := detectSecretInMeta(m); kind != "" {
-			return exposedSecretError(fmt.Sprintf("meta[%d], key %#x,", i, m.Key), kind, "each machine gets it in its own META, or in its machine config")
+			return exposedSecretError(fmt.Sprintf("meta[%d], key %#x,", i, m.Key), kind, "set it in each machine's META or machine config")
 		}
 	}
 
@@ -92,13 +92,13 @@ func (d *document) checkNoSecrets() error {
 		return exposedSecretError("overlay."+optionPath, kind, "boards need no secrets to boot: put them into the machine config")
 	}
 	if kind := detectSecret(d.Customization.EmbeddedMachineConfiguration); kind != "" {
-		return exposedSecretError("embeddedMachineConfiguration", kind, "embed only documents without secrets, such as HostnameConfig or KmsgLogConfig; talos-manager hands the rest to the machine itself")
+		return exposedSecretError("embeddedMachineConfiguration", kind, "embed only documents without secrets, such as HostnameConfig or KmsgLogConfig; talos-manager sends the rest directly to the machine")
 	}
 	return nil
 }
 
 func exposedSecretError(location, kind, hint string) error {
-	return fleet.Errorf(fleet.Refused, "schematic: %s has what looks like %s, and anybody who knows the id of the schematic can read it at the factory", location, kind).WithHint("%s", hint)
+	return fleet.Errorf(fleet.Refused, "schematic: %s appears to contain %s, and anyone with the schematic ID can read it from the factory", location, kind).WithHint("%s", hint)
 }
 
 // detectSecretInURL describes a credential in the query of a config URL, or returns "".
@@ -122,11 +122,11 @@ func detectSecretInURL(address string) string {
 func detectSecretInMeta(m metaValue) string {
 	switch {
 	case m.Key == meta.DownloadURLCode:
-		return "the code that opens a machine's config"
+		return "a machine config download code"
 	case m.Key == meta.UniqueMachineToken:
-		return "the token of a machine"
+		return "a machine token"
 	case m.Key == meta.StateEncryptionConfig && regexp.MustCompile(`(?i)static|passphrase`).MatchString(m.Value):
-		return "the passphrase of a disk"
+		return "a disk passphrase"
 	}
 	return detectSecret(m.Value)
 }

@@ -22,10 +22,10 @@ func (d *document) validateValues() error {
 		location := fmt.Sprintf("schematic: officialExtensions[%d]", i)
 		switch {
 		case !strings.Contains(name, "/") || strings.ContainsAny(name, ":@ "):
-			return fleet.Errorf(fleet.Invalid, "%s: %q is not the name of an extension", location, name).
-				WithHint("write it like siderolabs/gvisor, without a version: the factory takes the one of the Talos version")
+			return fleet.Errorf(fleet.Invalid, "%s: %q is not a valid extension name", location, name).
+				WithHint("use a name like siderolabs/gvisor, without a version: the factory matches it to the Talos version")
 		case slices.Contains(names[:i], name):
-			return fleet.Errorf(fleet.Invalid, "%s: %s is there twice", location, name).WithHint("remove one")
+			return fleet.Errorf(fleet.Invalid, "%s: %s is listed twice", location, name).WithHint("remove one")
 		}
 	}
 
@@ -33,21 +33,21 @@ func (d *document) validateValues() error {
 		location := fmt.Sprintf("schematic: meta[%d]", i)
 		switch {
 		case m.Key == 0:
-			return fleet.Errorf(fleet.Invalid, "%s: META has no key 0", location).WithHint("keys are 0x6 to 0xff; those for everybody's use are 0xc to 0xe")
+			return fleet.Errorf(fleet.Invalid, "%s: META has no key 0", location).WithHint("keys are 0x6 to 0xff; 0xc to 0xe are reserved for users")
 		case slices.ContainsFunc(c.Meta[:i], func(other metaValue) bool { return other.Key == m.Key }):
-			return fleet.Errorf(fleet.Invalid, "%s: key %#x is there twice", location, m.Key).WithHint("remove one")
+			return fleet.Errorf(fleet.Invalid, "%s: key %#x is listed twice", location, m.Key).WithHint("remove one")
 		}
 	}
 
 	if o := c.SecureBoot.EnrollKeys; !slices.Contains([]string{"", "off", "manual", "if-safe", "force"}, o) {
-		return fleet.Errorf(fleet.Invalid, "schematic: enrollKeys %q", o).WithHint("write off, manual, if-safe or force")
+		return fleet.Errorf(fleet.Invalid, "schematic: invalid enrollKeys %q", o).WithHint("use off, manual, if-safe or force")
 	}
 	if s := c.DiskImage.SectorSize; !slices.Contains([]uint{0, 512, 4096}, s) {
-		return fleet.Errorf(fleet.Invalid, "schematic: sectorSize %d", s).WithHint("disks have sectors of 512 or 4096 bytes")
+		return fleet.Errorf(fleet.Invalid, "schematic: invalid sectorSize %d", s).WithHint("use 512 or 4096")
 	}
 
 	if d.Overlay.Name == "" && (d.Overlay.Image != "" || len(d.Overlay.Options) > 0) {
-		return fleet.Errorf(fleet.Invalid, "schematic: an overlay without a name").WithHint("write name: rpi_generic; the factory looks for it by that")
+		return fleet.Errorf(fleet.Invalid, "schematic: the overlay has no name").WithHint("set the name that the factory lists, like name: rpi_generic")
 	}
 	return nil
 }
@@ -61,11 +61,11 @@ func checkKernelArg(location, arg string) error {
 	}
 	switch {
 	case strings.TrimLeft(arg, "-") == "":
-		return fleet.Errorf(fleet.Invalid, "%s: there is nothing in it", location).WithHint("remove it")
+		return fleet.Errorf(fleet.Invalid, "%s: must not be empty", location).WithHint("remove it")
 	case quoted:
-		return fleet.Errorf(fleet.Invalid, "%s: %q opens a quote and does not close it", location, arg).WithHint("close it")
+		return fleet.Errorf(fleet.Invalid, "%s: %q has an unclosed quote", location, arg).WithHint("close it")
 	case several:
-		return fleet.Errorf(fleet.Invalid, "%s: %q is several arguments", location, arg).WithHint("write each as an item of its own; a space within a value needs double quotes around it")
+		return fleet.Errorf(fleet.Invalid, "%s: %q is several arguments", location, arg).WithHint("list each as a separate item; put values with spaces in double quotes")
 	}
 	return nil
 }

@@ -19,13 +19,13 @@ func (c *Cluster) ClockOffset(ctx context.Context) (time.Duration, error) {
 	}
 	resp, err := c.transport.RoundTrip(req)
 	if err != nil {
-		return 0, c.wrapError(ctx, err, "ask for the time")
+		return 0, c.wrapError(ctx, err, "get the time")
 	}
 	defer resp.Body.Close()
 
 	theirs, err := http.ParseTime(resp.Header.Get("Date"))
 	if err != nil {
-		return 0, fleet.Errorf(fleet.Unavailable, "ask for the time: the answer of %s has no date", c.host)
+		return 0, fleet.Errorf(fleet.Unavailable, "get the time: the response from %s has no date", c.host)
 	}
 	return time.Until(theirs), nil
 }

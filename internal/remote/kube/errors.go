@@ -46,19 +46,19 @@ func (c *Cluster) wrapError(ctx context.Context, err error, format string, args 
 		e := fleet.Errorf(kind, "%s: %w", action, err)
 		switch kind {
 		case fleet.Unauthorized:
-			return e.WithHint("%s does not know our certificate any more: was the cluster created again, or its CA changed?", c.host)
+			return e.WithHint("%s no longer accepts the manager's certificate: was the cluster recreated, or its CA rotated?", c.host)
 		case fleet.Unavailable:
-			return e.WithHint("the API server answers, but cannot serve: look at etcd's quorum")
+			return e.WithHint("the API server is reachable but cannot serve requests: check etcd quorum")
 		}
 		return e
 	}
 
 	if _, badCert := errors.AsType[*tls.CertificateVerificationError](err); badCert {
 		return fleet.Errorf(fleet.Unauthorized, "%s: %w", action, err).
-			WithHint("%s is not the cluster of this kubeconfig: was it created again, or its CA changed?", c.host)
+			WithHint("%s does not match this kubeconfig: was the cluster recreated, or its CA rotated?", c.host)
 	}
 	if cause := context.Cause(ctx); cause != nil {
-		return fleet.Errorf(fleet.Unavailable, "%s: no answer from the Kubernetes API at %s: %w", action, c.host, cause)
+		return fleet.Errorf(fleet.Unavailable, "%s: no response from the Kubernetes API at %s: %w", action, c.host, cause)
 	}
 	return fleet.Errorf(fleet.Unavailable, "%s: Kubernetes API at %s: %w", action, c.host, err)
 }
@@ -83,7 +83,7 @@ func isWarmingUp(err error) bool {
 func parseVersion(data []byte) (string, error) {
 	var info version.Info
 	if err := json.Unmarshal(data, &info); err != nil || info.GitVersion == "" {
-		return "", fleet.Errorf(fleet.Unavailable, "ask for the version: the answer is not Kubernetes'")
+		return "", fleet.Errorf(fleet.Unavailable, "get the version: the response is not from Kubernetes")
 	}
 	return info.GitVersion, nil
 }

@@ -48,7 +48,7 @@ func (c *Cluster) EvictPods(ctx context.Context, node string, now time.Time, evi
 				return p, err
 			}
 		case now.After(pod.Deadline.Add(terminationSlack)):
-			pod.BlockReason = "it does not stop, though it was told to"
+			pod.BlockReason = "it is stuck terminating"
 		}
 		if pod.BlockReason != "" {
 			p.Stuck = append(p.Stuck, pod)

@@ -32,7 +32,7 @@ func (c *Cluster) findHelmUses(ctx context.Context, removed []Removal) (all []Re
 			releases, continueToken, err := list(callCtx, page)
 			cancel()
 			if err != nil {
-				return nil, c.wrapError(ctx, err, "list the releases of Helm")
+				return nil, c.wrapError(ctx, err, "list Helm releases")
 			}
 			for _, r := range releases {
 				all = append(all, findUsesInRelease(r, removed)...)
@@ -94,7 +94,7 @@ func findUsesInRelease(stored []byte, removed []Removal) (all []RemovedAPIUse) {
 		if i := slices.IndexFunc(removed, func(r Removal) bool { return r.Version == field("apiVersion") && r.Kind == field("kind") }); i >= 0 {
 			all = append(all, RemovedAPIUse{
 				Removal: removed[i], Namespace: cmp.Or(field("metadata", "namespace"), release.Namespace), Name: field("metadata", "name"),
-				Writer: "Helm, in its release " + release.Namespace + "/" + release.Name,
+				Writer: "Helm release " + release.Namespace + "/" + release.Name,
 			})
 		}
 	}

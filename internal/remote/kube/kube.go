@@ -72,14 +72,14 @@ func WithServer(kubeconfig []byte, url string) ([]byte, error) {
 
 // validateConfig rejects a kubeconfig that would run programs, read local files or skip certificate verification.
 func validateConfig(config *rest.Config) error {
-	hint := "give a kubeconfig with the CA and a client certificate or a token inside it"
+	hint := "pass a kubeconfig that embeds the CA and a client certificate or token"
 	switch {
 	case config.ExecProvider != nil || config.AuthProvider != nil:
-		return fleet.Errorf(fleet.Invalid, "kubeconfig of %s runs a program to log in", config.Host).WithHint("%s", hint)
+		return fleet.Errorf(fleet.Invalid, "kubeconfig of %s uses an exec plugin", config.Host).WithHint("%s", hint)
 	case config.CAFile+config.CertFile+config.KeyFile+config.BearerTokenFile != "":
 		return fleet.Errorf(fleet.Invalid, "kubeconfig of %s refers to files", config.Host).WithHint("%s", hint)
 	case config.Insecure:
-		return fleet.Errorf(fleet.Invalid, "kubeconfig of %s does not check the server's certificate", config.Host).WithHint("%s", hint)
+		return fleet.Errorf(fleet.Invalid, "kubeconfig of %s does not verify the server's certificate", config.Host).WithHint("%s", hint)
 	}
 	return nil
 }
@@ -133,7 +133,7 @@ func (c *Cluster) Version(ctx context.Context) (string, error) {
 	defer cancel()
 	data, err := c.core.RESTClient().Get().AbsPath("/version").DoRaw(ctx)
 	if err != nil {
-		return "", c.wrapError(ctx, err, "ask for the version")
+		return "", c.wrapError(ctx, err, "get the version")
 	}
 	return parseVersion(data)
 }

@@ -44,7 +44,7 @@ func labelsToSet(n *corev1.Node, labels map[string]string) (map[string]string, e
 			continue
 		}
 		if slices.Contains(talos, k) {
-			return nil, fleet.Errorf(fleet.Refused, "label %s of node %s is %q by its Talos machine config, not %q", k, n.Name, n.Labels[k], v).
+			return nil, fleet.Errorf(fleet.Refused, "label %s of node %s is set to %q by its Talos machine config, not %q", k, n.Name, n.Labels[k], v).
 				WithHint("change machine.nodeLabels (KubeNodeConfig since Talos 1.14), or the rule")
 		}
 		differ[k] = v

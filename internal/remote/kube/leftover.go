@@ -165,18 +165,18 @@ func cutLastUnderscore(s string) (before, after string, found bool) {
 func keepReason(o *unstructured.Unstructured) string {
 	switch o.GetKind() {
 	case "Namespace":
-		return "all that is in it would be deleted, too"
+		return "everything in it would also be deleted"
 	case "PersistentVolume", "PersistentVolumeClaim":
 		return "deleting it can destroy the volume's data"
 	case "CustomResourceDefinition":
-		return "all objects of its kind would be deleted, too"
+		return "all objects of its kind would also be deleted"
 	}
 	if manager := cmp.Or(o.GetLabels()["app.kubernetes.io/managed-by"], o.GetLabels()["kustomize.toolkit.fluxcd.io/name"], o.GetAnnotations()["argocd.argoproj.io/tracking-id"]); manager != "" {
-		return manager + " looks after it now"
+		return manager + " now manages it"
 	}
 	for _, f := range o.GetManagedFields() {
 		if f.Operation == metav1.ManagedFieldsOperationApply && f.Manager != talosFieldManager {
-			return f.Manager + " applies it, too"
+			return f.Manager + " also applies it"
 		}
 	}
 	return ""
@@ -220,7 +220,7 @@ func (c *Cluster) DeleteLeftover(ctx context.Context, l Leftover) error {
 		return err
 	}
 	if _, err := doRaw(ctx, c.core.RESTClient().Patch(types.MergePatchType).AbsPath(inventoryPath).Body(patch)); err != nil {
-		return c.wrapError(ctx, err, "have Talos forget %s", l.Object)
+		return c.wrapError(ctx, err, "remove %s from the Talos inventory", l.Object)
 	}
 	return nil
 }

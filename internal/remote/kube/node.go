@@ -105,7 +105,7 @@ func (c *Cluster) DeleteNode(ctx context.Context, name string) error {
 func shortenNotReadyMessage(message string) string {
 	switch {
 	case strings.Contains(message, "NetworkPluginNotReady"):
-		return "its network for pods (CNI) is not set up yet"
+		return "its pod network (CNI) is not ready yet"
 	case strings.Contains(message, "CSINode"):
 		return "it is being registered"
 	}
@@ -116,7 +116,7 @@ func convertNode(n *corev1.Node) Node {
 	out := Node{
 		Name: n.Name, UID: string(n.UID), Unschedulable: n.Spec.Unschedulable, Version: n.Status.NodeInfo.KubeletVersion,
 		CordonedByTalos: n.Annotations[cordonedAnnotation] == "true", CordonedByOperation: n.Annotations[cordonedByAnnotation], TalosVersion: parseTalosVersion(n.Status.NodeInfo.OSImage),
-		ProviderID: n.Spec.ProviderID, BootID: n.Status.NodeInfo.BootID, Labels: n.Labels, CreatedAt: n.CreationTimestamp.Time, Reason: "NodeStatusNeverUpdated: the kubelet has not said anything yet",
+		ProviderID: n.Spec.ProviderID, BootID: n.Status.NodeInfo.BootID, Labels: n.Labels, CreatedAt: n.CreationTimestamp.Time, Reason: "NodeStatusNeverUpdated: the kubelet has not reported status yet",
 	}
 	out.labelsSetByUs = labelsSetByUs(n)
 	out.talosLabels, out.talosTaints = talosOwnedKeys(n, ownedLabelsAnnotation), talosOwnedKeys(n, ownedTaintsAnnotation)

@@ -55,7 +55,7 @@ func (c *Cluster) Objects(ctx context.Context, q ObjectQuery) ([]map[string]any,
 		return nil, err
 	}
 	if l.Metadata.Continue != "" {
-		return nil, fleet.Errorf(fleet.Invalid, "there are more than %d objects of kind %s", maxObjects, q.Kind).WithHint("choose some by a namespace, a name or a selector")
+		return nil, fleet.Errorf(fleet.Invalid, "there are more than %d objects of kind %s", maxObjects, q.Kind).WithHint("filter by namespace, name or selector")
 	}
 	for _, o := range l.Items { // list items lack kind and apiVersion
 		o["kind"], o["apiVersion"] = kind, version
@@ -79,8 +79,8 @@ func (c *Cluster) discoverResource(ctx context.Context, root, kind string) (meta
 	}
 	i := slices.IndexFunc(known.APIResources, func(r metav1.APIResource) bool { return r.Kind == kind && !strings.Contains(r.Name, "/") })
 	if i < 0 {
-		return metav1.APIResource{}, fleet.Errorf(fleet.NotFound, "the cluster knows no %s in version %s", kind, strings.SplitN(root, "/", 3)[2]).
-			WithHint("kubectl api-resources lists what it knows, with versions")
+		return metav1.APIResource{}, fleet.Errorf(fleet.NotFound, "the cluster has no %s in version %s", kind, strings.SplitN(root, "/", 3)[2]).
+			WithHint("kubectl api-resources lists the available kinds and versions")
 	}
 	return known.APIResources[i], nil
 }

@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/selection"
 )
 
-const multipleBudgetsReason = "it has more than one disruption budget, and Kubernetes evicts no such pod"
+const multipleBudgetsReason = "it has more than one disruption budget, so Kubernetes cannot evict it"
 
 // predictEvictions predicts whether each pod of node can be evicted, by the API server's rules
 // (registry/core/pod/storage/eviction.go). This reveals a stuck drain before anything is cordoned. volumes is keyed by
@@ -27,9 +27,9 @@ func predictEvictions(node string, pods []corev1.Pod, budgets budgetIndex, sched
 		case pod.Terminating:
 			pod.Deadline = p.DeletionTimestamp.Time
 		case owner == nil:
-			pod.SkipReason = "nothing would start it again elsewhere"
+			pod.SkipReason = "no controller would recreate it"
 		case !slices.ContainsFunc(schedulable, func(n *corev1.Node) bool { return n.Name != node && canSchedule(p, n, volumes) }):
-			pod.SkipReason = "no other node takes it"
+			pod.SkipReason = "no other node can run it"
 		default:
 			matched := budgets.matching(p)
 			pod.owner, pod.hasNoBudget = *owner, len(matched) == 0

@@ -63,8 +63,8 @@ func SchedulingWarning(cluster string, nodes []Node) string {
 	case len(nodes) == 0 || slices.ContainsFunc(nodes, func(n Node) bool { return !n.isReserved() }):
 		return ""
 	case slices.ContainsFunc(nodes, func(n Node) bool { return !n.HasTaint(controlPlaneLabel) }):
-		return "no ordinary pod can start: every node is tainted or cordoned"
+		return "no workloads can be scheduled: every node is tainted or cordoned"
 	}
-	return fleet.Advicef("no ordinary pod can start. Add a worker, or use the control planes: %s",
+	return fleet.Advicef("no workloads can be scheduled. Add a worker, or use the control planes: %s",
 		fleet.ControlPlanePodsCommand(cluster)).Text
 }

@@ -66,7 +66,7 @@ func (c *Cluster) ApproveServingRequests(ctx context.Context, known map[string][
 		d := ServingDecision{Request: r.Name, Node: r.Node}
 		addresses, exists := known[r.Node]
 		if !exists {
-			d.Err = fleet.Errorf(fleet.Refused, "certificate request %s is of %q, which is not a known node", r.Name, r.Node)
+			d.Err = fleet.Errorf(fleet.Refused, "certificate request %s is from %q, which is not a known node", r.Name, r.Node)
 		} else if d.Err = r.Check(addresses); d.Err == nil {
 			d.Err = c.approve(ctx, r)
 		}
@@ -103,20 +103,20 @@ func (r ServingRequest) Check(addresses []netip.Addr) error {
 func (r ServingRequest) RejectReason(addresses []netip.Addr) string {
 	spec := r.request.Spec
 	if spec.SignerName != certificatesv1.KubeletServingSignerName {
-		return "is not for a kubelet's server"
+		return "is not for a kubelet serving certificate"
 	}
 	if spec.Username != "system:node:"+r.Node || r.Node == "" || !slices.Contains(spec.Groups, "system:nodes") {
-		return "was not made by a kubelet"
+		return "was not created by a kubelet"
 	}
 
 	for _, u := range spec.Usages {
 		if u != certificatesv1.UsageDigitalSignature && u != certificatesv1.UsageKeyEncipherment && u != certificatesv1.UsageServerAuth {
-			return fmt.Sprintf("wants to be used for %q", u)
+			return fmt.Sprintf("requests the usage %q", u)
 		}
 	}
 
 	if !slices.Contains(spec.Usages, certificatesv1.UsageServerAuth) {
-		return "is not for a server"
+		return "is not for server authentication"
 	}
 	block, rest := pem.Decode(spec.Request)
 	if block == nil || block.Type != "CERTIFICATE REQUEST" || len(strings.TrimSpace(string(rest))) > 0 {
@@ -136,26 +136,26 @@ func (r ServingRequest) nameProblem(csr *x509.CertificateRequest, addresses []ne
 		return fmt.Sprintf("has the common name %q", csr.Subject.CommonName)
 	}
 	if !slices.Equal(csr.Subject.Organization, []string{"system:nodes"}) {
-		return fmt.Sprintf("has the organisations %q", csr.Subject.Organization)
+		return fmt.Sprintf("has the organizations %q", csr.Subject.Organization)
 	}
 
 	if len(csr.EmailAddresses)+len(csr.URIs) > 0 {
-		return "asks for e-mail addresses or URIs"
+		return "requests email addresses or URIs"
 	}
 	if len(csr.DNSNames)+len(csr.IPAddresses) == 0 {
-		return "asks for no name and no address"
+		return "requests no name or address"
 	}
 
 	for _, name := range csr.DNSNames {
 		if name != r.Node {
-			return fmt.Sprintf("asks for the name %q", name)
+			return fmt.Sprintf("requests the name %q", name)
 		}
 	}
 
 	for _, ip := range csr.IPAddresses {
 		addr, ok := netip.AddrFromSlice(ip)
 		if !ok || !slices.Contains(addresses, addr.Unmap()) {
-			return fmt.Sprintf("asks for %s, which is no address we know of it", ip)
+			return fmt.Sprintf("requests %s, which is not a known address of the node", ip)
 		}
 	}
 	return ""

@@ -18,7 +18,7 @@ func (c *Cluster) SupportFiles(ctx context.Context) (map[string][]byte, error) {
 	} {
 		all, err := list()
 		if err != nil {
-			return out, c.wrapError(ctx, err, "list what is in %s", name)
+			return out, c.wrapError(ctx, err, "list the contents of %s", name)
 		}
 		text, err := yaml.Marshal(all)
 		if err != nil {

@@ -30,7 +30,7 @@ func ParseMail(server, from string) (Mail, error) {
 	}
 	u, err := url.Parse(server)
 	if err != nil || u.Scheme != "smtp" && u.Scheme != "smtps" || u.Hostname() == "" {
-		return m, fmt.Errorf("it is not written as smtp://USER:PASSWORD@HOST:587")
+		return m, fmt.Errorf("expected smtp://USER:PASSWORD@HOST:587")
 	}
 	if _, err := netmail.ParseAddress(from); err != nil {
 		return m, fmt.Errorf("mail-from is not a valid sender address: %q", from)
@@ -40,7 +40,7 @@ func ParseMail(server, from string) (Mail, error) {
 
 func (m Mail) send(ctx context.Context, to, subject, text string) error {
 	if m.Server == "" {
-		return fleet.Errorf(fleet.Conflict, "this manager sends no e-mail: it has no setting mail-server (MAIL_SERVER)").WithHint("start it with MAIL_SERVER=smtp://USER:PASSWORD@HOST:587 and MAIL_FROM")
+		return fleet.Errorf(fleet.Conflict, "cannot send email: the mail-server setting (MAIL_SERVER) is not set").WithHint("start the manager with MAIL_SERVER=smtp://USER:PASSWORD@HOST:587 and MAIL_FROM")
 	}
 	u, err := url.Parse(m.Server)
 	if err != nil {

@@ -51,8 +51,8 @@ func (s *Sender) Send(ctx context.Context, n fleet.Notifier, m Message) error {
 		err = e.Err
 	}
 	if err != nil {
-		hint := cmp.Or(fleet.HintOf(err), "check the address, and that this machine reaches it")
-		return fleet.Errorf(fleet.Unavailable, "tell notifier %s: %w", n.Name, err).WithHint("%s", hint)
+		hint := cmp.Or(fleet.HintOf(err), "check the address, and that the manager can reach it")
+		return fleet.Errorf(fleet.Unavailable, "notify alert channel %s: %w", n.Name, err).WithHint("%s", hint)
 	}
 	return nil
 }
@@ -75,7 +75,7 @@ func (s *Sender) postJSON(ctx context.Context, address string, payload any) erro
 	defer resp.Body.Close()
 	io.Copy(io.Discard, io.LimitReader(resp.Body, 64<<10)) // drain, so that the connection is reused
 	if resp.StatusCode >= http.StatusMultipleChoices {
-		return fleet.Errorf(fleet.Unavailable, "%s answers %s", r.URL.Host, resp.Status)
+		return fleet.Errorf(fleet.Unavailable, "%s returned %s", r.URL.Host, resp.Status)
 	}
 	return nil
 }

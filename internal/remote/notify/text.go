@@ -42,15 +42,15 @@ func (m Message) fullTitle() string {
 	begun, resolved := sortUrgentFirst(m.Begun), m.Resolved
 	switch {
 	case m.Test:
-		return "Talos Manager can reach you"
+		return "Talos Manager test alert"
 	case len(begun) == 1:
 		return describeBegun(begun[0])
 	case len(begun) > 1:
-		return fmt.Sprintf("%d things need you. %s", len(begun), describeBegun(begun[0]))
+		return fmt.Sprintf("%d alerts. %s", len(begun), describeBegun(begun[0]))
 	case len(resolved) == 1:
-		return "Over: " + withSubject(resolved[0])
+		return "Resolved: " + withSubject(resolved[0])
 	}
-	return fmt.Sprintf("Over: %d things that needed you", len(resolved))
+	return fmt.Sprintf("Resolved: %d alerts", len(resolved))
 }
 
 func (m Message) isUrgent() bool {
@@ -80,7 +80,7 @@ type line struct{ text, remedy string }
 // lines returns a line for each notice. formatRemedy formats the remedy of a notice that has begun.
 func (m Message) lines(formatRemedy func(fleet.Notice) string) (out []line) {
 	if m.Test {
-		return []line{{text: "This is a test. You will get a message when a problem needs you, and when it is over."}}
+		return []line{{text: "This is a test. You will be notified when a problem needs attention, and when it is resolved."}}
 	}
 	for _, n := range sortUrgentFirst(m.Begun) {
 		l := line{text: describeBegun(n)}
@@ -92,9 +92,9 @@ func (m Message) lines(formatRemedy func(fleet.Notice) string) (out []line) {
 	for _, n := range sortUrgentFirst(m.Resolved) {
 		lasted := ""
 		if d := n.Until.Sub(n.Since); d >= time.Minute {
-			lasted = ", after " + fleet.FormatDuration(d.Round(time.Minute))
+			lasted = " after " + fleet.FormatDuration(d.Round(time.Minute))
 		}
-		out = append(out, line{text: "Over" + lasted + ": " + withSubject(n)})
+		out = append(out, line{text: "Resolved" + lasted + ": " + withSubject(n)})
 	}
 	return out
 }

@@ -45,13 +45,13 @@ type BudgetError struct {
 }
 
 func (e *BudgetError) Error() string {
-	return "the budget for " + e.Group + " is used up until " + e.Until.Format("15:04:05")
+	return "the rate limit for " + e.Group + " is exhausted until " + e.Until.Format("15:04:05")
 }
 
 // Unwrap makes fleet.KindOf see an Exhausted error.
 func (e *BudgetError) Unwrap() error {
-	return fleet.Errorf(fleet.Exhausted, "the budget for %s is used up", e.Group).
-		WithHint("wait: it continues by itself at %s", e.Until.Format("15:04:05"))
+	return fleet.Errorf(fleet.Exhausted, "the rate limit for %s is exhausted", e.Group).
+		WithHint("wait: it resumes automatically at %s", e.Until.Format("15:04:05"))
 }
 
 // RetryAt returns when the call can be made, so that callers can retry without knowing about budgets.

@@ -41,7 +41,7 @@ func (c Catalog) FindType(name string) (ServerType, error) {
 		}
 		names = append(names, t.Name)
 	}
-	err, list := fleet.Errorf(fleet.Invalid, "Hetzner sells no server type %q", name), fleet.Command("server types", "")
+	err, list := fleet.Errorf(fleet.Invalid, "unknown Hetzner server type %q", name), fleet.Command("server types", "")
 	if near := fleet.SimilarWords(name, names); len(near) > 0 {
 		return ServerType{}, err.WithHint("did you mean %s? To list all: %s", strings.Join(near, " or "), list)
 	}
@@ -60,7 +60,7 @@ func (c Catalog) FindOffers(typeName string, locations []string) ([]Offer, error
 	}
 	where := t.Name + " is sold in " + cmp.Or(strings.Join(sold, ", "), "no location")
 	if len(locations) == 0 {
-		return nil, fleet.Errorf(fleet.Invalid, "no location is given").WithHint("%s", where)
+		return nil, fleet.Errorf(fleet.Invalid, "no location specified").WithHint("%s", where)
 	}
 
 	var offers []Offer
@@ -68,7 +68,7 @@ func (c Catalog) FindOffers(typeName string, locations []string) ([]Offer, error
 		at := slices.Index(sold, location)
 		switch near := fleet.SimilarWords(location, sold); {
 		case slices.Contains(locations[:i], location):
-			return nil, fleet.Errorf(fleet.Invalid, "location %q is given twice", location)
+			return nil, fleet.Errorf(fleet.Invalid, "location %q is listed twice", location)
 		case at < 0 && len(near) > 0:
 			return nil, fleet.Errorf(fleet.Invalid, "%s is not sold in %q", t.Name, location).
 				WithHint("did you mean %s? %s", strings.Join(near, " or "), where)

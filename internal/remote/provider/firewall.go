@@ -21,7 +21,7 @@ type FirewallDriver interface {
 }
 
 // ErrFirewallPending means that the provider is still changing a firewall.
-var ErrFirewallPending = &fleet.Error{Kind: fleet.Conflict, Text: "the firewall is being changed"}
+var ErrFirewallPending = &fleet.Error{Kind: fleet.Conflict, Text: "a firewall update is in progress"}
 
 // Firewall holds everything that is needed to restore a server's firewall. The zero value filters nothing.
 type Firewall struct {

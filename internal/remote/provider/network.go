@@ -25,7 +25,7 @@ func AsNetworkDriver(d Driver) (NetworkDriver, error) {
 	if n, ok := d.(NetworkDriver); ok {
 		return n, nil
 	}
-	return nil, fleet.Errorf(fleet.Invalid, "the account has no load balancers and networks")
+	return nil, fleet.Errorf(fleet.Invalid, "the account has no load balancers or networks")
 }
 
 // Network is a private network of a Cloud project.
@@ -82,5 +82,5 @@ func (b LoadBalancer) KubernetesService() (listenPort int, err error) {
 		problem = "has only a service with HTTP or the PROXY protocol"
 	}
 	return 0, fleet.Errorf(fleet.Refused, "load balancer %s %s for port %d of its targets", b.Name, problem, KubernetesPort).
-		WithHint("at Hetzner, give it a TCP service without the PROXY protocol, from port %d to port %[1]d", KubernetesPort)
+		WithHint("at Hetzner, add a TCP service without the PROXY protocol, from port %d to port %[1]d", KubernetesPort)
 }

@@ -16,6 +16,6 @@ const (
 
 // ErrNoPowerControl means that no API can restart the server. A person must do it.
 var ErrNoPowerControl = &fleet.Error{
-	Kind: fleet.Invalid, Text: "no program can restart this server",
-	Hint: "restart it by hand, at the machine or with its remote console",
+	Kind: fleet.Invalid, Text: "the manager cannot restart this server",
+	Hint: "restart it manually, on site or through its remote console",
 }

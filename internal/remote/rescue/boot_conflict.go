@@ -56,7 +56,7 @@ func (s *Session) ReleaseDisk(ctx context.Context, d fleet.Disk) ([]string, erro
 	if errors.As(err, &exit) && exit.Code == exitDiskInUse {
 		return nil, fleet.Errorf(fleet.Refused, "%w: nothing was written", err).
 			WithCause(fleet.Cause{Code: fleet.CodeDiskHeld}).
-			WithHint("log in to the rescue system, stop what is on the disk (lsblk shows it), then retry the operation")
+			WithHint("log in to the rescue system, stop whatever uses the disk (lsblk shows it), then retry the operation")
 	}
 	if errors.As(err, &exit) && exit.Code == exitNoDisk {
 		return nil, fleet.Errorf(fleet.Refused, "%w", err).WithCause(fleet.Cause{Code: fleet.CodeNoDisk}).WithHint("disk names change between boots: retry the operation")

@@ -141,7 +141,7 @@ func (st *storageInfo) buildPartition(b blockDevice) fleet.Partition {
 	if found := st.system[b.Name]; found["system"] != "" {
 		p.System = &fleet.InstalledOS{Name: unquoteYAML(found["system"]), SignOfUse: found["used"]}
 		if found["untouched"] != "yes" {
-			p.System.SignOfUse = cmp.Or(p.System.SignOfUse, "it could not be looked at in full")
+			p.System.SignOfUse = cmp.Or(p.System.SignOfUse, "it could not be fully inspected")
 		}
 	}
 	return p

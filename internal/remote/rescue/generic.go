@@ -71,9 +71,9 @@ func (s *Session) checkRunsInMemory(sections map[string]string) error {
 	if reason == "" {
 		return nil
 	}
-	return fleet.Errorf(fleet.Refused, "server %s: what answers calls itself %q and is no rescue system: %s", s.server, sections["hostname"], reason).
+	return fleet.Errorf(fleet.Refused, "server %s: the host identifies as %q and is not a rescue system: %s", s.server, sections["hostname"], reason).
 		WithCause(fleet.Cause{Code: fleet.CodeNoRescue}).
-		WithHint("boot its rescue system, or a live system that runs in memory, and give root the key that `%s` prints", fleet.Command("ssh-key show", ""))
+		WithHint("boot its rescue system or an in-memory live system, and authorize the key from `%s` for root", fleet.Command("ssh-key show", ""))
 }
 
 // installedSystemReason returns why a system looks installed, or "" if it runs in memory. openDevices have a file system that
@@ -90,7 +90,7 @@ func installedSystemReason(mounts []mount, openDevices []string) string {
 	root := mountAt("/")
 	switch kind := root.fsType; {
 	case kind == "":
-		return "it does not say what its root is"
+		return "it does not report its root file system"
 	case root.isOnDisk():
 		return fmt.Sprintf("its root is on %s", root.source)
 	case kind == "overlay" || kind == "aufs" || strings.HasPrefix(root.source, "/dev/"):
@@ -98,7 +98,7 @@ func installedSystemReason(mounts []mount, openDevices []string) string {
 			return reason
 		}
 	case !slices.Contains([]string{"rootfs", "tmpfs", "ramfs", "squashfs", "erofs", "iso9660", "nfs", "nfs4"}, kind):
-		return fmt.Sprintf("its root is a %s of which we do not know that it is in memory", kind)
+		return fmt.Sprintf("its root is a %s that is not known to be in memory", kind)
 	}
 
 	for _, m := range mounts { // a root in memory with other directories on a disk is also an installed system
@@ -114,12 +114,12 @@ func installedSystemReason(mounts []mount, openDevices []string) string {
 func diskBackedRootReason(root mount, mounts []mount, openDevices []string) string {
 	for _, dir := range overlayDirs(root, "lowerdir=") {
 		if m := mountContaining(dir, mounts); m.isOnDisk() && m.target == path.Clean(dir) {
-			return fmt.Sprintf("its root lies over the one on %s", m.source)
+			return fmt.Sprintf("its root is an overlay on %s", m.source)
 		}
 	}
 	for _, dir := range overlayDirs(root, "upperdir=") {
 		if m := mountContaining(dir, mounts); m.isOnDisk() {
-			return fmt.Sprintf("what is written to its root goes to %s", m.source)
+			return fmt.Sprintf("writes to its root go to %s", m.source)
 		} else if m.fsType == "tmpfs" || m.fsType == "ramfs" {
 			return ""
 		}

@@ -44,7 +44,7 @@ func (s *Session) AddKernelArgument(ctx context.Context, image Image, argument s
 	}
 	out, err := s.runScript(ctx, "kernel-argument.sh", argument, nodes["BOOT"], nodes["EFI"])
 	if err != nil {
-		return KernelArgumentResult{}, fleet.Errorf(fleet.Refused, "give the image on disk %s its kernel argument: %w", image.Disk.ID(), err)
+		return KernelArgumentResult{}, fleet.Errorf(fleet.Refused, "set the kernel argument of the image on disk %s: %w", image.Disk.ID(), err)
 	}
 	return parseKernelArgumentResult(image, argument, out)
 }
@@ -56,7 +56,7 @@ func checkConfigArgument(argument string) error {
 		ok = ok && c > ' ' && c < 0x7f && c != '"' && c != '\''
 	}
 	if !ok || value == "" {
-		return fleet.Errorf(fleet.Invalid, "%q cannot be a kernel argument talos.config", argument)
+		return fleet.Errorf(fleet.Invalid, "%q is not a valid talos.config kernel argument", argument)
 	}
 	return nil
 }
@@ -81,15 +81,15 @@ func parseKernelArgumentResult(image Image, argument, out string) (result Kernel
 			case !ours && strings.HasPrefix(sealed, image.CodelessArgPrefix) && image.CodelessArgPrefix != "" && !strings.Contains(sealed, "code="):
 				result.HasCodelessArg = uefi
 			case !ours:
-				return result, fleet.Errorf(fleet.Refused, "the image's %s has a kernel argument of its own, %s, which cannot be changed", name, sealed).
-					WithCause(fleet.Cause{Code: fleet.CodeImage}).WithHint("make the image without talos.config, or with exactly %s", argument)
+				return result, fleet.Errorf(fleet.Refused, "the image's %s has a built-in kernel argument, %s, which cannot be changed", name, sealed).
+					WithCause(fleet.Cause{Code: fleet.CodeImage}).WithHint("build the image without talos.config, or with exactly %s", argument)
 			}
 			unified, locations = true, append(locations, name+" itself")
 		}
 	}
 
 	if boots := grub || uefi && unified; !boots {
-		return result, fleet.Errorf(fleet.Refused, "the image on disk %s cannot boot by %s: it has %s", image.Disk.ID(), image.Firmware, describeLoaders(locations)).
+		return result, fleet.Errorf(fleet.Refused, "the image on disk %s cannot boot with %s: it has %s", image.Disk.ID(), image.Firmware, describeLoaders(locations)).
 			WithCause(fleet.Cause{Code: fleet.CodeImage}).WithHint("use an image for this firmware, such as the factory's metal image")
 	}
 	result.Location = strings.Join(locations, " and ")

@@ -77,8 +77,8 @@ func BuildCommandLine(schematicArgs, configURL string, values Meta) (string, err
 
 	line := strings.Join(args, " ")
 	if len(line) > maxCommandLine {
-		return "", fleet.Errorf(fleet.Refused, "the kernel's command line would have %d bytes, it takes %d", len(line), maxCommandLine).
-			WithHint("install by the image: --boot image")
+		return "", fleet.Errorf(fleet.Refused, "the kernel command line would be %d bytes; the limit is %d", len(line), maxCommandLine).
+			WithHint("install from the disk image: --boot image")
 	}
 	return line, nil
 }
@@ -88,8 +88,8 @@ func encodeMeta(values Meta) (string, error) {
 	var all meta.Values
 	for _, key := range sortedKeys(values) {
 		if strings.Contains(values[key], ";") { // the separator between values
-			return "", fleet.Errorf(fleet.Refused, "META value %#x has a semicolon in it: a kernel's command line cannot carry it", key).
-				WithHint("install by the image: --boot image")
+			return "", fleet.Errorf(fleet.Refused, "META value %#x contains a semicolon, which the kernel command line cannot carry", key).
+				WithHint("install from the disk image: --boot image")
 		}
 		all = append(all, meta.Value{Key: key, Value: values[key]})
 	}
@@ -123,13 +123,13 @@ func (k Kernel) LoadError(st WriteStatus) error {
 	case st.Exit < 0:
 		return fleet.Errorf(fleet.Unavailable, "loading %s was killed while %s", fleet.RedactURL(k.URL), st.Phase).
 			WithCause(fleet.Cause{Code: fleet.CodeRescueLost}).
-			WithHint("somebody stopped it in the rescue system, or its memory ran out: dmesg there says which; retry the operation")
+			WithHint("it was stopped manually or ran out of memory: check dmesg in the rescue system, then retry the operation")
 	case lastLine == "":
-		lastLine = fmt.Sprintf("loading %s stopped while %s: exit status %d", fleet.RedactURL(k.URL), st.Phase, st.Exit)
+		lastLine = fmt.Sprintf("loading %s failed while %s: exit status %d", fleet.RedactURL(k.URL), st.Phase, st.Exit)
 	}
 	switch st.Exit {
 	case exitKexec, exitMemory:
-		return fleet.Errorf(fleet.Refused, "%s", lastLine).WithCause(fleet.Cause{Code: fleet.CodeKernel}).WithHint("install by the image: --boot image")
+		return fleet.Errorf(fleet.Refused, "%s", lastLine).WithCause(fleet.Cause{Code: fleet.CodeKernel}).WithHint("install from the disk image: --boot image")
 	case exitNoImage:
 		return fleet.Errorf(fleet.Unavailable, "%s", lastLine).WithCause(fleet.Cause{Code: fleet.CodeImageUnreachable}).WithHint("check that the server can reach it; then retry the operation")
 	}
@@ -144,8 +144,8 @@ func (s *Session) StartKernel(ctx context.Context, token string) error {
 	_, err := s.runScript(ctx, "kexec.sh", token)
 	exit := &ExitError{}
 	if errors.As(err, &exit) && exit.Code == exitKexec {
-		return fleet.Errorf(fleet.Refused, "server %s has no kernel of this operation in memory", s.server).
-			WithCause(fleet.Cause{Code: fleet.CodeRescueLost}).WithHint("it was booted since: retry the operation")
+		return fleet.Errorf(fleet.Refused, "server %s has no kernel loaded for this operation", s.server).
+			WithCause(fleet.Cause{Code: fleet.CodeRescueLost}).WithHint("it has rebooted: retry the operation")
 	}
 	return err
 }

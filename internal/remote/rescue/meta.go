@@ -32,10 +32,10 @@ var metaKeys = map[uint8]struct {
 	name  string
 	shown bool
 }{
-	meta.Upgrade:                     {"upgrade under way", true},
+	meta.Upgrade:                     {"upgrade in progress", true},
 	meta.StagedUpgradeImageRef:       {"staged upgrade", true},
-	meta.StagedUpgradeInstallOptions: {"options of a staged upgrade", false},
-	meta.StateEncryptionConfig:       {"encryption of STATE", false},
+	meta.StagedUpgradeInstallOptions: {"staged upgrade options", false},
+	meta.StateEncryptionConfig:       {"STATE encryption", false},
 	MetaNetworkConfig:                {"static network", false},
 	MetaDownloadURLCode:              {"one-time code", false},
 	meta.UserReserved1:               {"user value 1", false},
@@ -43,7 +43,7 @@ var metaKeys = map[uint8]struct {
 	meta.UserReserved3:               {"user value 3", false},
 	MetaUUIDOverride:                 {"UUID", true},
 	meta.UniqueMachineToken:          {"machine token", false},
-	meta.DiskImageBootloader:         {"boot loaders of the image", true},
+	meta.DiskImageBootloader:         {"image bootloaders", true},
 }
 
 // String lists the values for display. It never shows the one-time code, or anything else that may be secret.
@@ -84,7 +84,7 @@ func (s *Session) WriteMeta(ctx context.Context, d fleet.Disk, values Meta) (Met
 
 	for key, value := range values {
 		if !content.SetTag(key, value) {
-			return nil, fleet.Errorf(fleet.Refused, "META of disk %s: no room for value %#x", d.ID(), key)
+			return nil, fleet.Errorf(fleet.Refused, "META of disk %s: no space for value %#x", d.ID(), key)
 		}
 	}
 
@@ -110,9 +110,9 @@ func (s *Session) verifyMeta(ctx context.Context, d fleet.Disk, p partition, val
 	got := metaFromADV(content)
 	for key, want := range values {
 		if got[key] != want {
-			return got, fleet.Errorf(fleet.Unavailable, "META of disk %s: value %#x reads back wrong", d.ID(), key).
+			return got, fleet.Errorf(fleet.Unavailable, "META of disk %s: value %#x failed verification", d.ID(), key).
 				WithCause(fleet.Cause{Code: fleet.CodeDiskFailing, Disks: []fleet.Disk{d}}).
-				WithHint("the disk may be failing: smartctl in the rescue system says more")
+				WithHint("the disk may be failing: run smartctl in the rescue system")
 		}
 	}
 	return got, nil

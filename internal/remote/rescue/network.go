@@ -52,7 +52,7 @@ func StaticNetwork(server string, facts fleet.Facts, atHetzner bool) (Network, e
 	if !ok {
 		return Network{}, fleet.Errorf(fleet.Refused, "server %s: no interface of its rescue system has a public address to make static", server).
 			WithCause(fleet.Cause{Code: fleet.CodeNetwork}).
-			WithHint("install it without a static network, if something there answers DHCP")
+			WithHint("install it without a static network if DHCP is available")
 	}
 
 	n := Network{MAC: nic.MAC}
@@ -110,7 +110,7 @@ func mainNIC(facts fleet.Facts) (found fleet.NIC, ok bool) {
 func (n Network) Check(server string) error {
 	mac, err := net.ParseMAC(n.MAC)
 	if err != nil || len(mac) != 6 {
-		return fleet.Errorf(fleet.Refused, "server %s: %q is no MAC address", server, n.MAC)
+		return fleet.Errorf(fleet.Refused, "server %s: %q is not a MAC address", server, n.MAC)
 	}
 	if len(n.Addresses) == 0 && n.VLAN == nil {
 		return fleet.Errorf(fleet.Refused, "server %s: its rescue system has no address to make static", server)
@@ -270,7 +270,7 @@ func addressFamily(a netip.Addr) string {
 func describeNetwork(text string) string {
 	var n networkYAML
 	if err := yamlnode.Unmarshal([]byte(text), &n, yamlnode.File); err != nil {
-		return "static network that cannot be read"
+		return "unreadable static network"
 	}
 	var addresses []string
 	for _, a := range n.Addresses {

@@ -61,9 +61,9 @@ func (s *Session) checkHetznerRescue(sections map[string]string) error {
 	if sections["hostname"] == "rescue" && (overlay || hasGreeting) {
 		return nil
 	}
-	return fleet.Errorf(fleet.Refused, "server %s: what answers calls itself %q and is not Hetzner's rescue system", s.server, sections["hostname"]).
+	return fleet.Errorf(fleet.Refused, "server %s: the host identifies as %q and is not Hetzner's rescue system", s.server, sections["hostname"]).
 		WithCause(fleet.Cause{Code: fleet.CodeNoRescue}).
-		WithHint("the boot order may prefer the disk over the network, or the activation lapsed; order the operation again")
+		WithHint("the boot order may prefer the disk over the network, or the activation expired; start the operation again")
 }
 
 // splitSections splits the output of facts.sh into its named sections.

@@ -34,7 +34,7 @@ type Options struct {
 }
 
 // ErrHostKey means that another machine, or another boot of the same machine, has answered.
-var ErrHostKey = errors.New("its SSH host key is not the expected one")
+var ErrHostKey = errors.New("SSH host key mismatch")
 
 // Session is an SSH connection to a rescue system. The caller must close it.
 type Session struct {
@@ -116,11 +116,11 @@ func (o Options) wrapConnectError(err error, presented string) error {
 	case errors.Is(err, ErrHostKey):
 		return fleet.Errorf(fleet.Refused, "SSH to %s (%s): %w: it presented %s, expected one of %s", o.Server, o.Address, err, presented, strings.Join(o.HostKeyPins, ", ")).
 			WithCause(fleet.Cause{Code: fleet.CodeHostKey, Address: o.Address}).
-			WithHint("another machine answers at this address, or the server booted once more: order the operation again: it boots the rescue system again")
+			WithHint("another machine has this address, or the server rebooted: start the operation again to boot the rescue system")
 	case strings.Contains(err.Error(), "unable to authenticate"):
-		return fleet.Errorf(fleet.Unauthorized, "SSH to %s (%s): it does not accept our key: the installed system answers, or a rescue system armed by somebody else", o.Server, o.Address).
+		return fleet.Errorf(fleet.Unauthorized, "SSH to %s (%s): the manager's key was rejected: the server runs its installed system, or a rescue system that someone else activated", o.Server, o.Address).
 			WithCause(fleet.Cause{Code: fleet.CodeNoRescue, Address: o.Address}).
-			WithHint("order the operation again: it arms the rescue system with our key and boots it")
+			WithHint("start the operation again to boot the rescue system with the manager's key")
 	}
 	return fleet.Errorf(fleet.Unavailable, "SSH to %s (%s): %w", o.Server, o.Address, err).WithCause(fleet.Cause{Code: fleet.CodeRescueUnreachable, Address: o.Address})
 }
@@ -145,7 +145,7 @@ func (s *Session) run(ctx context.Context, command string, stdin io.Reader) (str
 	switch {
 	case out.overflowed:
 		return "", fleet.Errorf(fleet.Unavailable, "SSH to %s: it sent more than %d MB where a few lines were expected", s.server, maxStdoutBytes>>20).
-			WithHint("log in to the rescue system: dmesg says whether a disk or the memory is failing")
+			WithHint("check dmesg in the rescue system for disk or memory errors")
 	case ctx.Err() != nil:
 		return "", fleet.Errorf(fleet.Unavailable, "SSH to %s: %w", s.server, context.Cause(ctx))
 	case errors.As(err, &exit):

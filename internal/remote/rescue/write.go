@@ -61,9 +61,9 @@ func (s *Session) startDetached(ctx context.Context, script, token string, args 
 	_, err := s.runScript(ctx, "start.sh", append([]string{script, token}, args...)...)
 	exit := &ExitError{}
 	if errors.As(err, &exit) && exit.Code == exitBusy {
-		return fleet.Errorf(fleet.Conflict, "server %s: another operation writes its disk", s.server).
+		return fleet.Errorf(fleet.Conflict, "server %s: another operation is writing its disk", s.server).
 			WithCause(fleet.Cause{Code: fleet.CodeDiskHeld}).
-			WithHint("wait until it ends. A new install boots the rescue system again, which stops it")
+			WithHint("wait for it to finish. A new install reboots into the rescue system, which stops it")
 	}
 	return s.wrapNoSpaceError(err)
 }
@@ -99,7 +99,7 @@ func imageFormat(url string) (string, error) {
 			return format, nil
 		}
 	}
-	return "", fleet.Errorf(fleet.Invalid, "image %s is of an unknown form", fleet.RedactURL(url)).
+	return "", fleet.Errorf(fleet.Invalid, "image %s has an unknown format", fleet.RedactURL(url)).
 		WithCause(fleet.Cause{Code: fleet.CodeImage}).WithHint("use a .raw, .raw.zst, .raw.xz or .raw.gz file")
 }
 
@@ -254,13 +254,13 @@ func (st WriteStatus) Err(w WriteRequest) error {
 		return fleet.Errorf(known.kind, "%s", lastLine).WithCause(fleet.Cause{Code: known.code, Disks: []fleet.Disk{w.Disk}}).WithHint("%s", known.hint)
 	}
 	if st.Exit > 0 {
-		return fleet.Errorf(fleet.Refused, "write to disk %s stopped while %s: %s", w.Disk.ID(), st.Phase, lastLine).
+		return fleet.Errorf(fleet.Refused, "write to disk %s failed while %s: %s", w.Disk.ID(), st.Phase, lastLine).
 			WithCause(fleet.Cause{Code: fleet.CodeDiskFailing, Disks: []fleet.Disk{w.Disk}}).
-			WithHint("if the disk failed, ask Hetzner to replace it (serial number %s); else retry the operation", w.Disk.Serial)
+			WithHint("if the disk failed, ask Hetzner to replace it (serial number %s); otherwise retry the operation", w.Disk.Serial)
 	}
 	return fleet.Errorf(fleet.Unavailable, "write to disk %s was killed while %s", w.Disk.ID(), st.Phase).
 		WithCause(fleet.Cause{Code: fleet.CodeRescueLost}).
-		WithHint("somebody stopped it in the rescue system, or its memory ran out: dmesg there says which; retry the operation")
+		WithHint("it was stopped manually or ran out of memory: check dmesg in the rescue system, then retry the operation")
 }
 
 // exitFailures describes the known exit codes of write-image.sh.
@@ -269,10 +269,10 @@ var exitFailures = map[int]struct {
 	code fleet.Code
 	hint string
 }{
-	exitChecksum:     {fleet.Refused, fleet.CodeChecksum, "check the checksum that was given, or whether the file was replaced; then retry the operation"},
-	exitNoImage:      {fleet.Unavailable, fleet.CodeImageUnreachable, "check the image's address, and that the server can reach it; then retry the operation"},
-	exitNoDisk:       {fleet.Refused, fleet.CodeNoDisk, "disk names change between boots, and disks that fail disappear (dmesg in the rescue system says it): retry the operation"},
-	exitDiskInUse:    {fleet.Refused, fleet.CodeDiskHeld, "log in to the rescue system, stop what is on the disk (lsblk shows it), then retry the operation"},
+	exitChecksum:     {fleet.Refused, fleet.CodeChecksum, "check the specified checksum, and whether the file was replaced; then retry the operation"},
+	exitNoImage:      {fleet.Unavailable, fleet.CodeImageUnreachable, "check the image URL, and that the server can reach it; then retry the operation"},
+	exitNoDisk:       {fleet.Refused, fleet.CodeNoDisk, "disk names change between boots, and failed disks disappear (see dmesg in the rescue system): retry the operation"},
+	exitDiskInUse:    {fleet.Refused, fleet.CodeDiskHeld, "log in to the rescue system, stop whatever uses the disk (lsblk shows it), then retry the operation"},
 	exitDiskTooSmall: {fleet.Refused, fleet.CodeImage, "assign a larger disk, or use another image"},
 	exitWrongArch:    {fleet.Refused, fleet.CodeImage, "use the image for this machine: TALOS_AMD64_IMAGE_URL and TALOS_ARM64_IMAGE_URL, or the factory's"},
 	exitClock:        {fleet.Refused, fleet.CodeTools, "set the clock in the rescue system (date -s '…' && hwclock --systohc), then retry the operation"},

@@ -72,10 +72,10 @@ func (p *Provider) addUserInfo(ctx context.Context, d *discovery, token *oauth2.
 		err = info.Claims(&more)
 	}
 	if err != nil {
-		return p.unavailable("does not answer at its userinfo endpoint", err, token.AccessToken)
+		return p.unavailable("does not respond at its userinfo endpoint", err, token.AccessToken)
 	}
 	if info.Subject != c.text("sub") {
-		return refuse("the userinfo endpoint of %s answered for another person", p.Host())
+		return refuse("the userinfo endpoint of %s returned a different user", p.Host())
 	}
 
 	if c["email"] != nil && c.text("email") != more.text("email") {
@@ -103,13 +103,13 @@ func (p *Provider) checkDomain(c claims) error {
 			verified = c["xms_edov"]
 		}
 		if fmt.Sprint(verified) != "true" { // some providers send it as text
-			return refuse("only people of %s may log in, and %s has not verified this e-mail address", p.config.Domain, p.Host()).
+			return refuse("only users in %s may log in, and %s has not verified this email address", p.config.Domain, p.Host()).
 				WithHint("the provider must send the claim email_verified; for Entra, add the optional claims email and xms_edov")
 		}
 		_, domain, _ = strings.Cut(c.text("email"), "@")
 	}
 	if !strings.EqualFold(domain, p.config.Domain) || len(domain) != len(p.config.Domain) { // EqualFold alone takes the Kelvin sign for k
-		return refuse("only people of %s may log in", p.config.Domain).WithHint("choose your account of that domain at %s", p.Host())
+		return refuse("only users in %s may log in", p.config.Domain).WithHint("choose your account in that domain at %s", p.Host())
 	}
 	return nil
 }
@@ -119,7 +119,7 @@ func (c claims) groups(claim string) (groups []string, err error) {
 	switch value := c[claim].(type) {
 	case nil:
 		if elsewhere, _ := c["_claim_names"].(map[string]any); elsewhere[claim] != nil || claim == "groups" && c["hasgroups"] != nil {
-			return nil, refuse("the provider left out the groups, as Entra does for a person with more than 200").
+			return nil, refuse("the provider omitted the groups, as Entra does for a user with more than 200").
 				WithHint("use app roles, and set oidc-groups-claim to roles")
 		}
 	case string:

@@ -62,7 +62,7 @@ func (p *Provider) needsConsent(d *discovery) bool {
 // Finish ends a login. answer is the query that the provider sent the browser back with.
 func (p *Provider) Finish(ctx context.Context, a Attempt, answer url.Values) (Identity, error) {
 	if a.State == "" || subtle.ConstantTimeCompare([]byte(answer.Get("state")), []byte(a.State)) != 1 {
-		return Identity{}, refuse("this answer belongs to another login than the last one that this browser began").WithHint("log in again")
+		return Identity{}, refuse("this response does not match the last login started in this browser").WithHint("log in again")
 	}
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
@@ -85,7 +85,7 @@ func (p *Provider) Finish(ctx context.Context, a Attempt, answer url.Values) (Id
 	case err != nil:
 		return Identity{}, err
 	case c == nil:
-		return Identity{}, fleet.Errorf(fleet.Unavailable, "%s sent no ID token", p.Host()).WithHint("let it give this client the scope openid")
+		return Identity{}, fleet.Errorf(fleet.Unavailable, "%s sent no ID token", p.Host()).WithHint("grant this client the openid scope")
 	case c.text("nonce") != a.Nonce:
 		return Identity{}, refuse("the ID token belongs to another login").WithHint("log in again")
 	}
@@ -98,13 +98,13 @@ func (p *Provider) checkAnswer(d *discovery, answer url.Values) error {
 	issuer, code := answer.Get("iss"), answer.Get("code")
 	switch {
 	case answer.Has("iss") && issuer != p.config.Issuer:
-		return refuse("the answer came from the issuer %q, not from %q", excerpt(issuer), p.config.Issuer)
+		return refuse("the response came from the issuer %q, not from %q", excerpt(issuer), p.config.Issuer)
 	case answer.Has("error"):
-		return refuse("%s refused the login: %s", p.Host(), p.scrub(answer.Get("error")+" "+answer.Get("error_description")))
+		return refuse("%s rejected the login: %s", p.Host(), p.scrub(answer.Get("error")+" "+answer.Get("error_description")))
 	case d.sendsIssuer && issuer == "":
-		return refuse("the answer does not name its issuer, although %s always does", p.Host())
+		return refuse("the response has no issuer, although %s always sends one", p.Host())
 	case code == "" || len(code) > maxCodeBytes:
-		return refuse("the answer has no code, or one of more than %d KiB", maxCodeBytes>>10).WithHint("log in again")
+		return refuse("the response has no code, or one of more than %d KiB", maxCodeBytes>>10).WithHint("log in again")
 	}
 	return nil
 }
@@ -133,7 +133,7 @@ func (p *Provider) Refresh(ctx context.Context, subject, refreshToken string) (i
 	case c == nil: // the ID token is optional here (OpenID Connect Core 12.2)
 		c = claims{"sub": subject}
 	case c.text("sub") != subject:
-		return Identity{}, refuse("%s answered for another person", p.Host())
+		return Identity{}, refuse("%s returned a different user", p.Host())
 	}
 	return p.identify(ctx, d, token, c)
 }
@@ -147,18 +147,18 @@ const MaybeRemoved = "has either removed the user or lost its upstream provider"
 func (p *Provider) tokenError(err error, secrets ...string) error {
 	e, ok := errors.AsType[*oauth2.RetrieveError](err)
 	if !ok {
-		return p.unavailable("does not answer", err, secrets...)
+		return p.unavailable("does not respond", err, secrets...)
 	}
 	reason, status := p.scrub(e.ErrorCode+" "+e.ErrorDescription, secrets...), e.Response.StatusCode
 	switch {
 	case e.ErrorCode == "invalid_client" || e.ErrorCode == "unauthorized_client":
-		return fleet.Errorf(fleet.Unavailable, "%s does not accept the manager as its client: %s", p.Host(), reason).
+		return fleet.Errorf(fleet.Unavailable, "%s rejected the manager's client credentials: %s", p.Host(), reason).
 			WithHint("check the settings oidc-client-id and oidc-client-secret")
 	case status == http.StatusInternalServerError && e.ErrorCode == "invalid_request":
 		return p.unavailable(MaybeRemoved, errors.New(e.Response.Status+" "+reason))
 	case status >= http.StatusInternalServerError, status == http.StatusTooManyRequests,
 		slices.Contains([]string{"", "server_error", "temporarily_unavailable"}, e.ErrorCode):
-		return p.unavailable("does not work", errors.New(e.Response.Status+" "+reason)) // not the body, which may have tokens
+		return p.unavailable("returned an error", errors.New(e.Response.Status+" "+reason)) // not the body, which may have tokens
 	}
 	return refuse("%s refused: %s", p.Host(), reason).WithHint("log in again")
 }
@@ -182,7 +182,7 @@ func (p *Provider) verify(ctx context.Context, d *discovery, token *oauth2.Token
 		err = idToken.Claims(&c)
 	}
 	if err != nil {
-		return nil, p.unavailable("sent an ID token that is not valid", err, raw)
+		return nil, p.unavailable("sent an invalid ID token", err, raw)
 	}
 	if party := c.text("azp"); party != "" && party != p.config.ClientID {
 		return nil, refuse("the ID token was issued to the client %q", excerpt(party))
@@ -197,7 +197,7 @@ func (p *Provider) clockError(ahead time.Duration) error {
 	}
 	return fleet.Errorf(fleet.Unavailable, "the manager's clock is about %s %s that of %s",
 		strings.TrimSuffix(max(ahead.Abs().Round(time.Minute), time.Minute).String(), "0s"), direction, p.Host()).
-		WithHint("set both clocks by NTP")
+		WithHint("synchronize both clocks with NTP")
 }
 
 // Logout is the provider's message that a person has logged out there.
@@ -212,7 +212,7 @@ const maxLogoutBytes = 16 << 10
 // VerifyLogout checks a token of OpenID Connect Back-Channel Logout. The error is fleet.Invalid if the token is not valid.
 func (p *Provider) VerifyLogout(ctx context.Context, raw string) (Logout, error) {
 	if raw == "" || len(raw) > maxLogoutBytes {
-		return Logout{}, fleet.Errorf(fleet.Invalid, "logout_token is missing, or has more than %d KiB", maxLogoutBytes>>10)
+		return Logout{}, fleet.Errorf(fleet.Invalid, "logout_token is missing or exceeds %d KiB", maxLogoutBytes>>10)
 	}
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
@@ -223,10 +223,10 @@ func (p *Provider) VerifyLogout(ctx context.Context, raw string) (Logout, error)
 
 	token, err := d.verifier.VerifyLogout(ctx, raw)
 	if err != nil {
-		return Logout{}, fleet.Errorf(fleet.Invalid, "the logout token is not valid: %s", p.scrub(err.Error(), raw))
+		return Logout{}, fleet.Errorf(fleet.Invalid, "invalid logout token: %s", p.scrub(err.Error(), raw))
 	}
 	if token.Subject == "" {
-		return Logout{}, fleet.Errorf(fleet.Invalid, "the logout token has no claim sub: the manager ends the sessions of a person, not one session")
+		return Logout{}, fleet.Errorf(fleet.Invalid, "the logout token has no sub claim: the manager revokes all of a user's sessions, not a single one")
 	}
 	return Logout{ID: token.TokenID, Subject: token.Subject, ExpiresAt: token.Expiry}, nil
 }

@@ -49,10 +49,10 @@ type Config struct {
 func CheckIssuer(issuer string) error {
 	u, err := url.Parse(issuer)
 	if err != nil || !isSecure(issuer) || u.User != nil || u.RawQuery != "" || u.Fragment != "" {
-		return errors.New("it must be an https address without a login or a query")
+		return errors.New("must be an https URL without credentials or a query")
 	}
 	if base, _, found := strings.Cut(issuer, "/.well-known/"); found {
-		return errors.New("leave out /.well-known/…: the issuer is " + base)
+		return errors.New("omit /.well-known/…: the issuer is " + base)
 	}
 	return nil
 }
@@ -134,14 +134,14 @@ func (p *Provider) fetchDiscovery(ctx context.Context) (*discovery, error) {
 		err = provider.Claims(&m)
 	}
 	if err != nil {
-		return nil, p.unavailable("does not answer as an OpenID provider", err)
+		return nil, p.unavailable("does not respond as an OpenID provider", err)
 	}
 
 	endpoint := provider.Endpoint()
 	for _, address := range []string{endpoint.AuthURL, endpoint.TokenURL, m.Keys} {
 		if !isSecure(address) {
-			return nil, fleet.Errorf(fleet.Unavailable, "%s names the endpoint %q, which is not an https address", p.Host(), excerpt(address)).
-				WithHint("set the provider's public address in its own settings")
+			return nil, fleet.Errorf(fleet.Unavailable, "%s advertises the endpoint %q, which is not an https URL", p.Host(), excerpt(address)).
+				WithHint("set the provider's public URL in its own settings")
 		}
 	}
 	// Left to itself, package oauth2 repeats a refused request in the other style, and reports only the second error.
@@ -159,11 +159,11 @@ func (p *Provider) fetchDiscovery(ctx context.Context) (*discovery, error) {
 }
 
 func issuerError(e *oidc.IssuerMismatchError) error {
-	err := fleet.Errorf(fleet.Unavailable, "the setting oidc-issuer is %q, but the provider calls itself %q", e.Provided, excerpt(e.Discovered))
+	err := fleet.Errorf(fleet.Unavailable, "the oidc-issuer setting is %q, but the provider reports %q", e.Provided, excerpt(e.Discovered))
 	if strings.Contains(e.Discovered, "{tenantid}") {
-		return err.WithHint("this address stands for all tenants of Entra: set https://login.microsoftonline.com/TENANT-ID/v2.0")
+		return err.WithHint("this is Entra's multi-tenant URL: set https://login.microsoftonline.com/TENANT-ID/v2.0")
 	}
-	return err.WithHint("they must match to the letter, also in a slash at the end")
+	return err.WithHint("they must match exactly, including any trailing slash")
 }
 
 // scopes returns the scopes to ask for. Some providers refuse a scope that they do not know, so the optional ones must be offered.

@@ -42,7 +42,7 @@ func checkRedirect(r *http.Request, via []*http.Request) error {
 
 func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if !isSecure(r.URL.String()) {
-		return nil, errors.New("the address is not https")
+		return nil, errors.New("the URL is not https")
 	}
 	resp, err := t.next.RoundTrip(r)
 	if err != nil {
@@ -60,7 +60,7 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 func (p *Provider) unavailable(what string, err error, secrets ...string) error {
 	text := p.scrub(err.Error(), secrets...)
 	if strings.Contains(text, (&http.MaxBytesError{}).Error()) { // the libraries do not wrap it
-		text = fmt.Sprintf("its answer has more than %d KiB", maxAnswerBytes>>10)
+		text = fmt.Sprintf("its response exceeds %d KiB", maxAnswerBytes>>10)
 	}
 	return fleet.Errorf(fleet.Unavailable, "%s %s: %s", p.Host(), what, text).WithHint("try again later, or log in with a password")
 }

@@ -11,5 +11,5 @@ var grpcWrapping = regexp.MustCompile(`rpc error: code = \w+ desc = |connection 
 // ErrorText returns the message of err on one line, without the text that gRPC added.
 func ErrorText(err error) string {
 	text := grpcWrapping.ReplaceAllString(strings.ReplaceAll(err.Error(), "\n", "; "), "")
-	return strings.ReplaceAll(text, "context deadline exceeded", "no answer in time")
+	return strings.ReplaceAll(text, "context deadline exceeded", "no response in time")
 }

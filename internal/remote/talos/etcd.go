@@ -97,7 +97,7 @@ func (n *Node) EtcdStatus(ctx context.Context) (EtcdStatus, error) {
 		}
 		return out, nil
 	}
-	return EtcdStatus{}, n.wrapError("etcd status", fmt.Errorf("the answer is empty"))
+	return EtcdStatus{}, n.wrapError("etcd status", fmt.Errorf("the response is empty"))
 }
 
 // ForfeitEtcdLeadership hands leadership to another member and returns its name, or "" if this member was not the leader. If a
@@ -105,7 +105,7 @@ func (n *Node) EtcdStatus(ctx context.Context) (EtcdStatus, error) {
 func (n *Node) ForfeitEtcdLeadership(ctx context.Context) (newLeader string, err error) {
 	resp, err := n.c.EtcdForfeitLeadership(ctx, &machine.EtcdForfeitLeadershipRequest{})
 	if err != nil {
-		return "", n.wrapError("hand over the leadership of etcd", err)
+		return "", n.wrapError("transfer etcd leadership", err)
 	}
 	for _, m := range resp.GetMessages() {
 		newLeader = m.GetMember()
@@ -115,7 +115,7 @@ func (n *Node) ForfeitEtcdLeadership(ctx context.Context) (newLeader string, err
 
 // RemoveEtcdMember removes a member from etcd. The member's data becomes useless.
 func (n *Node) RemoveEtcdMember(ctx context.Context, id uint64) error {
-	return n.wrapError("remove a member of etcd", n.c.EtcdRemoveMemberByID(ctx, &machine.EtcdRemoveMemberByIDRequest{MemberId: id}))
+	return n.wrapError("remove an etcd member", n.c.EtcdRemoveMemberByID(ctx, &machine.EtcdRemoveMemberByIDRequest{MemberId: id}))
 }
 
 // DefragmentEtcd frees the unused space in the database of the node's own member. The member does not answer meanwhile.
@@ -127,7 +127,7 @@ func (n *Node) DefragmentEtcd(ctx context.Context) error {
 // WipeEtcd deletes the node's etcd data and reboots it, so that it joins again. Unless etcd has its own partition, this wipes
 // all of EPHEMERAL.
 func (n *Node) WipeEtcd(ctx context.Context) error {
-	const action = "delete the data of etcd"
+	const action = "delete etcd data"
 	label := constants.EphemeralPartitionLabel
 	hasPartition, err := n.hasEtcdPartition(ctx)
 	if err != nil {
@@ -150,7 +150,7 @@ func (n *Node) hasEtcdPartition(ctx context.Context) (bool, error) {
 // DisarmEtcdAlarms clears the alarms of all members. An alarm returns if its cause remains.
 func (n *Node) DisarmEtcdAlarms(ctx context.Context) error {
 	_, err := n.c.EtcdAlarmDisarm(ctx)
-	return n.wrapError("disarm the alarms of etcd", err)
+	return n.wrapError("disarm etcd alarms", err)
 }
 
 // ErrEtcdNotStarted is returned by a booting control plane, whose API answers before it starts etcd.
@@ -174,7 +174,7 @@ func (n *Node) EtcdService(ctx context.Context) (Service, error) {
 // hasEtcdData checks etcd's data directory, as Talos does before a bootstrap. The service state is no guide: it is Failed, for
 // example, after waiting half an hour to join.
 func (n *Node) hasEtcdData(ctx context.Context, s Service) (bool, error) {
-	const action = "data of etcd"
+	const action = "etcd data"
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	files, err := n.c.LS(ctx, &machine.ListRequest{Root: constants.EtcdDataPath})
@@ -193,7 +193,7 @@ func (n *Node) hasEtcdData(ctx context.Context, s Service) (bool, error) {
 
 	hasPartition, err := n.hasEtcdPartition(ctx) // the partition is mounted only while the service starts or runs
 	if hasPartition {
-		err = fmt.Errorf("etcd is %s, and its partition is not mounted: only after a reboot it tells", s.State)
+		err = fmt.Errorf("etcd is %s, and its partition is not mounted: unknown until a reboot", s.State)
 	}
 	return false, n.wrapError(action, err)
 }

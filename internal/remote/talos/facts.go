@@ -127,7 +127,7 @@ func (n *Node) VolumeDisks(ctx context.Context) ([]fleet.Disk, error) {
 func (n *Node) listDisks(ctx context.Context, withArrays bool) (disks []fleet.Disk, err error) {
 	all, err := safe.StateListAll[*block.Disk](ctx, n.c.COSI)
 	if err = n.wrapError("disks", err); fleet.KindOf(err) == fleet.Forbidden { // versions that know the type let every role read it
-		return nil, fleet.Errorf(fleet.Refused, "%w: Talos tells of its disks since 1.8", err).
+		return nil, fleet.Errorf(fleet.Refused, "%w: listing disks requires Talos 1.8", err).
 			WithHint("install a newer Talos, or have the machine fetch its config")
 	}
 

@@ -97,7 +97,7 @@ func (n *Node) RemoteManifestURL(ctx context.Context) (manifestURL string, err e
 		return "", nil
 	}
 	if err != nil {
-		return "", n.wrapError("where its manifests come from", err)
+		return "", n.wrapError("manifest sources", err)
 	}
 	for _, m := range c.TypedSpec().ExtraManifests {
 		if m.InlineManifest == "" && m.URL != "" {

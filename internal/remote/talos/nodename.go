@@ -26,7 +26,7 @@ func (n *Node) KubernetesNodeName(ctx context.Context) (string, error) {
 		return name, nil
 	}
 	if err != nil {
-		return "", n.wrapError("arguments of the kubelet", err)
+		return "", n.wrapError("kubelet arguments", err)
 	}
 	for _, arg := range kubelet.TypedSpec().Args {
 		if override, ok := strings.CutPrefix(arg, "--hostname-override="); ok && override != "" {

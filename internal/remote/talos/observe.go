@@ -31,7 +31,7 @@ func (n *Node) Addresses(ctx context.Context) ([]netip.Addr, error) {
 func (n *Node) OwnedTaintKeys(ctx context.Context) ([]string, error) {
 	all, err := listResources[*k8s.NodeStatus](ctx, n)
 	if err != nil {
-		return nil, n.wrapError("node in Kubernetes", err)
+		return nil, n.wrapError("Kubernetes status", err)
 	}
 	if len(all) == 0 {
 		return nil, nil
@@ -49,7 +49,7 @@ func (n *Node) OwnedTaintKeys(ctx context.Context) ([]string, error) {
 func (n *Node) KubeSpanPeersUp(ctx context.Context) (bool, error) {
 	peers, err := listResources[*kubespan.PeerStatus](ctx, n)
 	if err != nil {
-		return false, n.wrapError("peers of KubeSpan", err)
+		return false, n.wrapError("KubeSpan peers", err)
 	}
 	return len(peers) > 0 && !slices.ContainsFunc(peers, func(p *kubespan.PeerStatus) bool { return p.TypedSpec().State != kubespan.PeerStateUp }), nil
 }

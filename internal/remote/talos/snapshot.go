@@ -14,7 +14,7 @@ import (
 // WriteEtcdSnapshot writes a snapshot of the node's own etcd member, which must be running; no quorum is needed. A read error on
 // the node silently truncates it, which only its checksum reveals. An error from the writer is returned unchanged.
 func (n *Node) WriteEtcdSnapshot(ctx context.Context, to io.Writer) error {
-	const action = "snapshot of etcd"
+	const action = "etcd snapshot"
 	data, err := n.c.EtcdSnapshot(ctx, &machine.EtcdSnapshotRequest{})
 	if err != nil {
 		return n.wrapError(action, err)
@@ -49,7 +49,7 @@ func (r *errorRecordingReader) Read(b []byte) (int, error) {
 
 // CopyEtcdDatabase writes the database file of the node's own etcd member, which need not be running. The file has no checksum.
 func (n *Node) CopyEtcdDatabase(ctx context.Context, to io.Writer) error {
-	const action = "database of etcd"
+	const action = "etcd database"
 	packed, err := n.c.Copy(ctx, "/var/lib/etcd/member/snap/db")
 	if err != nil {
 		return n.wrapError(action, err)

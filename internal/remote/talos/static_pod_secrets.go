@@ -17,7 +17,7 @@ type StaticPodSecrets struct {
 func (n *Node) StaticPodSecrets(ctx context.Context) (c StaticPodSecrets, err error) {
 	current, err := safe.StateGetByID[*secrets.Kubernetes](ctx, n.c.COSI, secrets.KubernetesID)
 	if err != nil {
-		return c, n.wrapError("certificates of Kubernetes", err)
+		return c, n.wrapError("Kubernetes certificates", err)
 	}
 	return StaticPodSecrets{int(current.Metadata().Version().Value()), []byte(current.TypedSpec().ControllerManagerKubeconfig)}, nil
 }

@@ -41,7 +41,7 @@ func (n *Node) Version(ctx context.Context) (Version, error) {
 	for _, m := range resp.GetMessages() {
 		return Version{m.GetVersion().GetTag(), m.GetVersion().GetArch(), m.GetPlatform().GetName()}, nil
 	}
-	return Version{}, n.wrapError("version", fmt.Errorf("the answer is empty"))
+	return Version{}, n.wrapError("version", fmt.Errorf("the response is empty"))
 }
 
 func (n *Node) versionFromResource(ctx context.Context) (Version, error) {

@@ -30,17 +30,17 @@ func (archiveFunc) Close() error { return nil }
 func (n *Node) CollectSupportFiles(ctx context.Context, write func(name string, text []byte) error, onError func(action string, err error)) error {
 	all, err := collectors.GetTalosNodeCollectors(ctx, func(string, ...any) {}, n.c)
 	if err != nil && len(all) == 0 {
-		return n.wrapError("collect what helps others", err)
+		return n.wrapError("collect the support bundle", err)
 	}
 	if err != nil {
-		onError("list of what can be collected", err)
+		onError("list of collectors", err)
 	}
 	for _, c := range all {
 		if err := c.Run(archiveFunc(write)); err != nil {
 			onError(c.String(), err)
 		}
 		if ctx.Err() != nil {
-			return n.wrapError("collect what helps others", ctx.Err())
+			return n.wrapError("collect the support bundle", ctx.Err())
 		}
 	}
 	return nil

@@ -58,7 +58,7 @@ func OpenMaintenance(ctx context.Context, address, pin string, dial Dialer) (*No
 		config.VerifyConnection = func(s tls.ConnectionState) error {
 			if got := peerFingerprint(s); got != pin {
 				n.pinMismatch.Store(true)
-				return fmt.Errorf("its certificate is %s, pinned was %s: another machine answers there", got, pin)
+				return fmt.Errorf("its certificate is %s, but %s was pinned: another machine has this address", got, pin)
 			}
 			return nil
 		}
@@ -158,7 +158,7 @@ func (n *Node) wrapError(action string, err error) error {
 	}
 	if n.pinMismatch.Load() {
 		return fleet.Errorf(fleet.Refused, "%w", &callError{action, n.Address, err}).
-			WithHint("its certificate is new with every boot: look at its fingerprint once more, and compare it with the one on its screen")
+			WithHint("its certificate changes at every boot: check the fingerprint again, and compare it with the one on its screen")
 	}
 	kind := fleet.Unavailable
 	switch status.Code(findStatusError(err)) {

@@ -44,12 +44,12 @@ func (n *Node) pullImage(ctx context.Context, action string, containerd *common.
 	case !errors.Is(err, io.EOF):
 		return "", n.wrapError(action, err)
 	case name == "":
-		return "", n.wrapError(action, errors.New("the node does not say under which name it has it"))
+		return "", n.wrapError(action, errors.New("the node did not report the image name"))
 	}
 	return name, nil
 }
 
-var errInstalling = errors.New("another installer works on it")
+var errInstalling = errors.New("another installer is running")
 
 // InstallError reports that the installer failed.
 type InstallError struct {
@@ -58,7 +58,7 @@ type InstallError struct {
 }
 
 func (e *InstallError) Error() string {
-	text := fmt.Sprintf("the installer ended with exit code %d", e.ExitCode)
+	text := fmt.Sprintf("the installer exited with code %d", e.ExitCode)
 	if e.ExitCode == 0 {
 		text = "the installer could not be run"
 	}
@@ -79,8 +79,8 @@ func (e *InstallError) WroteNothing() bool {
 // exitCodeMeanings explains the installer's exit codes since 1.14; older installers always exit with 1. Source: talos
 // pkg/machinery/constants.
 var exitCodeMeanings = map[int32]string{
-	2: "it refuses the machine config, or what it was told", 3: "it does not support this", 4: "it refuses the Talos that runs, or the firmware", 5: "something that it needs is missing",
-	6: "it could not read or write", 7: "it could not install",
+	2: "invalid machine config or arguments", 3: "unsupported operation", 4: "incompatible Talos version or firmware", 5: "missing dependency",
+	6: "I/O error", 7: "installation failed",
 }
 
 // Install makes a node with Talos 1.13 or later install another Talos beside the running one, for its next boot. onOutput
@@ -116,7 +116,7 @@ func (n *Node) Install(ctx context.Context, image string, onOutput func(line str
 	case isInstallInProgressError(err):
 		return fleet.Errorf(fleet.Unavailable, "%w", &callError{action, n.Address, errInstalling})
 	case errors.Is(err, io.EOF):
-		return n.wrapError(action, errors.New("the installer did not say how it ended"))
+		return n.wrapError(action, errors.New("the installer did not report a result"))
 	case status.Code(findStatusError(err)) == codes.Internal && strings.Contains(err.Error(), "upgrade failed: "):
 		_, reason, _ := strings.Cut(err.Error(), "upgrade failed: ")
 		return &InstallError{LastLine: reason}
@@ -137,7 +137,7 @@ func (n *Node) IsInstalling(ctx context.Context) (bool, error) {
 	case status.Code(findStatusError(err)) == codes.InvalidArgument:
 		return false, nil
 	}
-	return false, n.wrapError("look for an installer", err)
+	return false, n.wrapError("check for an installer", err)
 }
 
 func isInstallInProgressError(err error) bool {

@@ -60,7 +60,7 @@ func validatePath(p string) error {
 	for name := range strings.SplitSeq(p, "/") {
 		switch {
 		case name == "..":
-			return errors.New("the path leaves the root")
+			return errors.New("the path escapes the root")
 		case len(name) > maxNameLength:
 			return fmt.Errorf("a name is longer than %d bytes", maxNameLength)
 		case strings.ContainsRune(name, 0):

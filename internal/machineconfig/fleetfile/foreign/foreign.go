@@ -61,7 +61,7 @@ func (im *importer) finish() (Result, error) {
 	}
 	for field, read := range im.fields {
 		if !read {
-			field.skip("%s: the import does not know this field", field.key)
+			field.skip("%s: unsupported field", field.key)
 		}
 	}
 	im.redactPatches()
@@ -94,7 +94,7 @@ func errorAt(at fleetfile.Position, format string, args ...any) error {
 // findMain sets the main file: path if it is a file, or else the first of names that the folder has.
 func (im *importer) findMain(path string, names ...string) error {
 	if path == "-" {
-		return fleet.Errorf(fleet.Invalid, "this import also reads the files beside %s, so it cannot read stdin", names[0]).WithHint("name the file or its folder")
+		return fleet.Errorf(fleet.Invalid, "this import also reads the files next to %s, so it cannot read stdin", names[0]).WithHint("specify the file or its directory")
 	}
 	info, err := os.Stat(path)
 	if err != nil {
@@ -104,7 +104,7 @@ func (im *importer) findMain(path string, names ...string) error {
 	if info.IsDir() {
 		found := existing(path, names...)
 		if len(found) == 0 {
-			return fleet.Errorf(fleet.Invalid, "the folder %s has no %s", path, strings.Join(names, " or ")).WithHint("name the file itself")
+			return fleet.Errorf(fleet.Invalid, "the directory %s has no %s", path, strings.Join(names, " or ")).WithHint("specify the file itself")
 		}
 		im.main = found[0]
 	}
@@ -139,7 +139,7 @@ func (im *importer) read(path string) (file, error) {
 		return file{}, err
 	}
 	if below, _ := filepath.Rel(realPath(filepath.Dir(im.main)), realPath(path)); path != im.main && !filepath.IsLocal(below) {
-		im.skip(fleetfile.Position{File: path, Line: 1}, "the import read this file, which is outside the folder of %s", filepath.Base(im.main))
+		im.skip(fleetfile.Position{File: path, Line: 1}, "the import read this file, which is outside the directory of %s", filepath.Base(im.main))
 	}
 
 	plain, err := im.Decrypt(path, []byte(raw))
@@ -169,7 +169,7 @@ func (im *importer) environment(at fleetfile.Position, name string) string {
 	value := im.Getenv(name)
 	if value != "" {
 		im.envValues[value] = true
-		im.skip(at, "%s comes from the environment: check that the output may show its value", name)
+		im.skip(at, "%s comes from the environment: check that its value is safe to show in the output", name)
 	}
 	return value
 }
@@ -179,7 +179,7 @@ func clusterName(n *node) string {
 	if name := plain(n); fleet.CheckName("cluster", name) == nil || name != n.text() { // plain reports an encrypted name
 		return name
 	}
-	n.skip("the name %q: it is no DNS label, so the cluster is called %s", n.text(), fleet.DNSLabel(n.text()))
+	n.skip("the name %q: not a DNS label, so the cluster is named %s", n.text(), fleet.DNSLabel(n.text()))
 	return fleet.DNSLabel(n.text())
 }
 

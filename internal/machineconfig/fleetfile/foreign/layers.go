@@ -50,8 +50,8 @@ type listedPatch struct {
 }
 
 const (
-	otherFactory = "the manager has one image factory for all clusters"
-	chosenImage  = "the manager chooses the image that suits the server"
+	otherFactory = "the manager uses one Image Factory for all clusters"
+	chosenImage  = "the manager selects the image for each server"
 )
 
 // openNodeList reads the main file of a tool. path is the file or its folder.
@@ -73,7 +73,7 @@ func openNodeList(path string, o Options, tool, stem, endpointKey string) (*node
 
 	for _, key := range []string{"clusterName", endpointKey} {
 		if l.root.get(key).text() == "" {
-			return nil, errorAt(l.root.at, "%s is missing: is this a file of %s?", key, tool)
+			return nil, errorAt(l.root.at, "%s is missing: is this a %s file?", key, tool)
 		}
 	}
 	return l, checkNotEncrypted("data", l.root)
@@ -87,7 +87,7 @@ func (l *nodeList) readCluster(endpointKey string) {
 }
 
 func (l *nodeList) skipBundle(file string) {
-	l.root.skip("there is no %s: the secret %s has no value. Add that file and import again. "+
+	l.root.skip("%s not found: the secret %s has no value. Add that file and import again. "+
 		"If no node runs yet, you can remove secrets from the Cluster to generate new ones", file, l.cluster.Secrets.Secret)
 }
 
@@ -98,10 +98,10 @@ func (l *nodeList) addNode(entry *node, hostname string, role fleet.Role, addres
 		m.Name = nodeName(hostname)
 	}
 	if m.Hostname = m.Name; m.Name != hostname {
-		entry.skip("the hostname %q is not a DNS label, so the node is called %s", hostname, m.Name)
+		entry.skip("the hostname %q is not a DNS label, so the node is named %s", hostname, m.Name)
 	}
 	if i := slices.IndexFunc(l.nodes, func(other *member) bool { return other.Name == m.Name }); i >= 0 {
-		return nil, errorAt(entry.at, "the node in line %d is also called %s: give them names that differ before the first dot", l.nodes[i].entry.at.Line, m.Name)
+		return nil, errorAt(entry.at, "the node on line %d is also named %s: use names that differ before the first dot", l.nodes[i].entry.at.Line, m.Name)
 	}
 
 	for _, text := range strings.Fields(strings.ReplaceAll(addresses, ",", " ")) {
@@ -113,11 +113,11 @@ func (l *nodeList) addNode(entry *node, hostname string, role fleet.Role, addres
 		case !ip.IsPrivate() && m.Address == "":
 			m.Address = text
 		default:
-			entry.skip("%s: %s is left out: a server has one public and one private address", m.Name, text)
+			entry.skip("%s: %s is skipped: a server has one public and one private address", m.Name, text)
 		}
 	}
 	if m.Address == "" {
-		entry.skip("%s has no public address: give it one, unless an account lists a server of this name", m.Name)
+		entry.skip("%s has no public address: set one, unless an account lists a server with this name", m.Name)
 	}
 	l.nodes = append(l.nodes, m)
 	return m, nil
@@ -216,7 +216,7 @@ func (l *nodeList) raise(p *listedPatch, earlier []*listedPatch) {
 	for _, e := range earlier {
 		for m, rendered := range e.rendered {
 			if e.level > p.level && rendered.overlaps(p.rendered[m]) {
-				p.level, reason = e.level, fmt.Sprintf("it must win over %s:%d", filepath.Base(e.at.File), e.at.Line)
+				p.level, reason = e.level, fmt.Sprintf("it must override %s:%d", filepath.Base(e.at.File), e.at.Line)
 			}
 		}
 	}

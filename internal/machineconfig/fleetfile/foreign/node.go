@@ -36,7 +36,7 @@ func (im *importer) parse(file, text string) (docs []*node, err error) {
 		if err := root.Decode(new(any)); err != nil { // repeated keys and wrong tags
 			e, _ := errors.AsType[*yaml.LoadError](err)
 			e = cmp.Or(e, &yaml.LoadError{Message: err.Error()})
-			return nil, errorAt(fleetfile.Position{File: file, Line: max(e.Mark.Line, 1)}, "not YAML: %s", quotedValue.ReplaceAllString(e.Message, "…"))
+			return nil, errorAt(fleetfile.Position{File: file, Line: max(e.Mark.Line, 1)}, "invalid YAML: %s", quotedValue.ReplaceAllString(e.Message, "…"))
 		}
 		docs = append(docs, im.newNode(file, root))
 	}
@@ -65,7 +65,7 @@ func (im *importer) parseOne(path, text string) (*node, error) {
 	docs, err := im.parse(path, text)
 	for _, doc := range docs {
 		if !doc.is(yaml.MappingNode) {
-			return nil, errorAt(doc.at, "expected fields here, written as NAME: VALUE")
+			return nil, errorAt(doc.at, "expected a mapping (NAME: VALUE)")
 		}
 		root.children = append(root.children, doc.children...)
 	}
@@ -149,7 +149,7 @@ func (n *node) get(key string) *node {
 			n.im.fields[field] = n.im.fields[field] || field.key == key
 		}
 	} else if n != nil {
-		n.skip("%s: expected fields here", n.name())
+		n.skip("%s: expected a mapping", n.name())
 	}
 	return n.lookup(key)
 }
@@ -160,7 +160,7 @@ func (n *node) text() string {
 		return ""
 	}
 	if !n.is(yaml.ScalarNode) {
-		n.skip("%s: expected a single value here", n.name())
+		n.skip("%s: expected a single value", n.name())
 	}
 	return n.yaml.Value
 }
@@ -168,7 +168,7 @@ func (n *node) text() string {
 // isTrue returns a boolean, and reports any other value.
 func (n *node) isTrue() (is bool) {
 	if n != nil && yamlnode.Unmarshal([]byte(n.text()), &is, yamlnode.File) != nil {
-		n.skip("%s: expected true or false here, and took false", n.name())
+		n.skip("%s: expected true or false; using false", n.name())
 	}
 	return is
 }

@@ -48,7 +48,7 @@ func Omni(path string, o Options) (Result, error) {
 		machine.skip("Machine %s: no ControlPlane or Workers lists it", uuid)
 	}
 	if len(t.Fleet.Servers) > 0 {
-		t.root.skip("names of servers: Omni has only their SMBIOS UUIDs. The manager finds a server by its UUID once it has read its hardware, "+
+		t.root.skip("server names: Omni has only their SMBIOS UUIDs. The manager finds a server by its UUID once it has read its hardware, "+
 			"which restarts the server: %s. Or replace each UUID with the server's name", fleet.Command("server rescue", fleet.NamePlaceholder))
 	}
 	t.Fleet.Clusters = append(t.Fleet.Clusters, t.cluster)
@@ -76,7 +76,7 @@ func (t *omniTemplate) load() error {
 	for _, doc := range docs {
 		switch kind, name := doc.value("kind"), strings.ToLower(doc.value("name")); {
 		case kind == "Cluster" && t.root != nil:
-			return errorAt(doc.at, "a template has one Cluster, and line %d has the first", t.root.at.Line)
+			return errorAt(doc.at, "only one Cluster is allowed; the first is on line %d", t.root.at.Line)
 		case kind == "Cluster":
 			t.root = doc
 		case kind == "ControlPlane":
@@ -85,7 +85,7 @@ func (t *omniTemplate) load() error {
 			t.sets = append(t.sets, doc)
 			t.workerSets++
 		case kind == "Machine" && t.machines[name] != nil:
-			return errorAt(doc.at, "Machine %s is also in line %d", name, t.machines[name].at.Line)
+			return errorAt(doc.at, "Machine %s is already defined on line %d", name, t.machines[name].at.Line)
 		case kind == "Machine":
 			t.machines[name] = doc
 		default:
@@ -93,8 +93,8 @@ func (t *omniTemplate) load() error {
 		}
 	}
 	if t.root.value("name") == "" {
-		return fleet.Errorf(fleet.Invalid, "%s is no cluster template: it has no document with kind: Cluster and a name", t.main).
-			WithHint("Omni writes one: omnictl cluster template export --cluster NAME")
+		return fleet.Errorf(fleet.Invalid, "%s is not a cluster template: it has no document with kind: Cluster and a name", t.main).
+			WithHint("export one: omnictl cluster template export --cluster NAME")
 	}
 	return nil
 }
@@ -112,8 +112,8 @@ func (t *omniTemplate) convertCluster() {
 		t.root.skip("endpoint: a template has none, because Omni itself is the endpoint. Before you run plan, " +
 			"add endpoint: https://HOST:6443 to the Cluster, or import again with --endpoint")
 	}
-	t.root.skip("secrets: Omni keeps them, so the cluster gets new ones, and its servers must be installed again, which deletes their data. "+
-		"If the cluster was imported into Omni, take it over instead, with the archive of that import: %s",
+	t.root.skip("secrets: Omni keeps them, so the cluster gets new ones, and its servers must be reinstalled, which deletes their data. "+
+		"If the cluster was imported into Omni, adopt it instead, with the archive of that import: %s",
 		fleet.Command("cluster adopt", c.Name, "--secrets", "@controlplane.yaml"))
 	t.skipFeatures()
 }
@@ -130,7 +130,7 @@ func (t *omniTemplate) readPatches(doc *node, weight int, owner string) (patches
 
 		p, ok := t.readPatch(entry)
 		if _, taken := byID[id]; taken {
-			entry.skip("patch: an earlier one has the ID %s, which Omni refuses", id)
+			entry.skip("patch: duplicate ID %s, which Omni rejects", id)
 		} else if ok {
 			if file != "" {
 				title = cmp.Or(title, stem(file))

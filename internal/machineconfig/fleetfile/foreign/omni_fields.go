@@ -26,17 +26,17 @@ func (t *omniTemplate) skipFeatures() {
 	encrypt := fleet.Command("recipe apply", "disk-encryption", "--layer", "cluster/"+t.cluster.Name)
 	for key, reason := range map[string]string{
 		"diskEncryption":                "Omni holds the keys, so the disks would not be encrypted. Before you install: " + encrypt.Command,
-		"enableWorkloadProxy":           "the manager has no proxy for services; use an ingress",
+		"enableWorkloadProxy":           "the manager has no workload proxy; use an ingress",
 		"useEmbeddedDiscoveryService":   "the manager has no discovery service; nodes use the public one",
-		"disablePublicDiscoveryService": "nodes use the public discovery service unless a patch turns it off",
-		"enableNodeAuditSkip":           "it concerns Omni's audit of nodes",
+		"disablePublicDiscoveryService": "nodes use the public discovery service unless a patch disables it",
+		"enableNodeAuditSkip":           "it applies only to Omni's node audit",
 	} {
 		if field := features.get(key); field.isTrue() {
 			field.skip("%s: %s", key, reason)
 		}
 	}
 	if interval := features.get("backupConfiguration").get("interval"); strings.Trim(interval.text(), "0hms") != "" {
-		interval.skip("backupConfiguration: a template does not say where backups go. Add backups, with every: %s, to the Cluster", interval.text())
+		interval.skip("backupConfiguration: a template has no backup destination. Add backups, with every: %s, to the Cluster", interval.text())
 	}
 
 	kubernetes := t.root.get("kubernetes")
@@ -48,7 +48,7 @@ func (t *omniTemplate) skipFeatures() {
 
 // skipSetFields reports the fields of a machine set that have no counterpart. member is a server of the set.
 func skipSetFields(set *node, member fleetfile.Server) {
-	const pace = "files do not set the pace of a roll-out; its command does"
+	const pace = "rollout pace is set by command flags, not in files"
 	set.skipFields(map[string]string{
 		"machineClass":    "Omni picks these machines. Add a Server for each, with " + describeFields(member),
 		"bootstrapSpec":   "the manager cannot read Omni's backups, so the cluster starts empty",
@@ -61,7 +61,7 @@ func skipSetFields(set *node, member fleetfile.Server) {
 // omniInstallDisk converts a machine's install disk to a disk rule, or reports it and returns "".
 func omniInstallDisk(install *node) string {
 	const advice = "If the server has several disks, set its installDisk to a WWID or a rule"
-	install.skipFields(map[string]string{"disk": "names of devices change between boots. " + advice})
+	install.skipFields(map[string]string{"disk": "device names change between boots. " + advice})
 	selector := install.get("diskSelector")
 	if selector.text() == "" {
 		return ""
@@ -73,7 +73,7 @@ func omniInstallDisk(install *node) string {
 	}
 	rule := fleet.DiskRulePrefix + strings.Join(conditions, ",")
 	if _, err := fleet.ParseDiskRule(rule); err != nil {
-		selector.skip("diskSelector: no disk rule means the same. %s", advice)
+		selector.skip("diskSelector: no equivalent disk rule. %s", advice)
 		return ""
 	}
 	return rule

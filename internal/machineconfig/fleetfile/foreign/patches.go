@@ -38,18 +38,18 @@ func (im *importer) parsePatch(at fleetfile.Position, text string) (p patch, ok 
 	}
 	docs, err := im.parse(at.File, text)
 	if problems, ok := errors.AsType[fleetfile.Problems](err); ok {
-		im.skip(at, "patch: its line %d: %v", problems[0].At.Line, problems[0].Err)
+		im.skip(at, "patch: line %d: %v", problems[0].At.Line, problems[0].Err)
 		return p, false
 	}
 	if slices.ContainsFunc(docs, func(doc *node) bool { return doc.is(yaml.ScalarNode) }) {
-		im.skip(at, "patch: it is not a YAML mapping or list")
+		im.skip(at, "patch: not a YAML mapping or list")
 		return p, false
 	}
 
 	p = patch{text: escape(text), at: at, docs: docs, paths: touchedPaths(docs)}
 	if p.field("", "machine", "install", "disk") != nil || p.field("", "machine", "install", "diskSelector") != nil ||
 		p.field("UnattendedInstallConfig", "provisioning", "diskSelector") != nil {
-		im.skip(at, "the install disk in this patch: the manager does not install by it. Set installDisk of servers that have several disks")
+		im.skip(at, "the install disk in this patch: the manager ignores it. Set installDisk on servers with several disks")
 	}
 	return p, len(p.paths) > 0
 }

@@ -75,7 +75,7 @@ func (t *talhelper) expand(at fleetfile.Position, text string) (_ string, err er
 			if name = "the variable " + name; t.files[at.File].sealed || stem(at.File) == "talsecret" {
 				name = "a variable" // its name may be the end of a password
 			}
-			err = errorAt(at, "%s has no value: set it in talenv.yaml or the environment, or write $$ for a plain $", name)
+			err = errorAt(at, "%s has no value: set it in talenv.yaml or the environment, or use $$ for a literal $", name)
 		}
 		return value
 	})
@@ -143,7 +143,7 @@ func plain(n *node) string { return withoutMarkers(n, n.text()) }
 // withoutMarkers reports the markers in text, which is from n, and turns them back into ${NAME}.
 func withoutMarkers(n *node, text string) string {
 	for _, m := range marker.FindAllStringSubmatch(text, -1) {
-		n.skip("%s: ${%s} is encrypted, and this field cannot be secret: write its value into the output", n.name(), m[1])
+		n.skip("%s: ${%s} is encrypted, and this field cannot be secret: add its value to the output", n.name(), m[1])
 	}
 	return marker.ReplaceAllString(text, "$${$1}")
 }

@@ -59,9 +59,9 @@ func (t *talhelper) readNodes() error {
 			return err
 		}
 		m.InstallDisk = diskRule(entry.get("installDiskSelector"))
-		entry.skipFields(map[string]string{"installDisk": "names in /dev change between boots: give the server an installDisk, a WWID or a rule"})
+		entry.skipFields(map[string]string{"installDisk": "names in /dev change between boots: set the server's installDisk to a WWID or a rule"})
 		if ignore := entry.get("ignoreHostname"); ignore.isTrue() {
-			ignore.skip("ignoreHostname: the manager sets the hostname, to know the node by it")
+			ignore.skip("ignoreHostname: the manager sets the hostname to identify the node")
 		}
 	}
 
@@ -94,7 +94,7 @@ func diskRule(selector *node) string {
 			term = "transport=nvme"
 		}
 		if _, err := fleet.ParseDiskRule(fleet.DiskRulePrefix + term); err != nil || strings.Contains(value, "${") {
-			field.skip("installDiskSelector: no disk rule means the same as its %s: give the server an installDisk", field.key)
+			field.skip("installDiskSelector: no disk rule is equivalent to its %s: set the server's installDisk", field.key)
 			return ""
 		}
 		terms = append(terms, term)
@@ -209,7 +209,7 @@ func (t *talhelper) execute(p *listedPatch, text string, m *member) string {
 	// A marker can stand for a value only if the template does nothing but copy it.
 	want, err := t.runTemplate(p.at, t.unseal(text), t.templateData(m, t.unseal(endpoint)), func(name string) string { return t.unseal(getenv(name)) })
 	if err != nil || want != t.unseal(out) {
-		t.skipTemplate(p, m, errors.New("it computes with an encrypted value"))
+		t.skipTemplate(p, m, errors.New("it uses an encrypted value in an expression"))
 		return ""
 	}
 	return out

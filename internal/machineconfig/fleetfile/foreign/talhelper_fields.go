@@ -48,10 +48,10 @@ var nodeShorthands = []shorthand{
 }
 
 var unsupportedNodeFields = map[string]string{
-	"talosImageURL":       "images are made from schematics: give the cluster or the server the schematic of this image",
+	"talosImageURL":       "images are built from schematics: set this image's schematic on the cluster or server",
 	"imageSchematic":      "a server has one schematic, for its first image and its upgrades",
 	"machineSpec":         chosenImage,
-	"noSchematicValidate": "the image factory checks every schematic",
+	"noSchematicValidate": "the Image Factory validates every schematic",
 	"filenameTmpl":        "machine configs are not written to files",
 }
 

@@ -40,5 +40,5 @@ func (im *importer) skipTemplate(p *listedPatch, m *member, err error) {
 	for value := range im.envValues {
 		reason = strings.ReplaceAll(reason, value, "…")
 	}
-	im.skip(p.at, "%s: the template fails: %s", cmp.Or(p.name, "patch"), reason)
+	im.skip(p.at, "%s: template error: %s", cmp.Or(p.name, "patch"), reason)
 }

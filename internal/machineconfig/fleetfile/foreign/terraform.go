@@ -39,7 +39,7 @@ func Terraform(path string, o Options) (Result, error) {
 	for _, schematic := range s.schematics {
 		before := len(s.Fleet.Schematics)
 		if name := s.addSchematic(schematic.name, schematicText(schematic)); len(s.Fleet.Schematics) > before {
-			schematic.skip("%s: no installer image names it. Set schematic: %s where it belongs", schematic, name)
+			schematic.skip("%s: no installer image references it. Set schematic: %s where needed", schematic, name)
 		}
 	}
 	if len(s.applies) > 0 {
@@ -90,7 +90,7 @@ func agreedAttribute(members []*stateNode, key string) string {
 	value := members[0].config.value(key)
 	for _, m := range members {
 		if other := m.config.lookup(key); other != nil && other.text() != value {
-			other.skip("%s %s: a cluster has only one, and got %s", key, other.text(), value)
+			other.skip("%s %s: a cluster has only one; using %s", key, other.text(), value)
 		}
 	}
 	return value
@@ -109,12 +109,12 @@ func (s *state) setTalosVersion(c *fleetfile.Cluster, members []*stateNode) {
 	for _, m := range members {
 		version := machineconfig.ImageVersion(m.installImage())
 		if c.TalosVersion = cmp.Or(c.TalosVersion, version); version != "" && version != c.TalosVersion {
-			m.config.skip("Talos %s: a cluster has only one version, and got %s", version, c.TalosVersion)
+			m.config.skip("Talos %s: a cluster has only one version; using %s", version, c.TalosVersion)
 		}
 	}
 	if c.TalosVersion == "" {
 		c.TalosVersion = form
-		members[0].config.skip("the running Talos version: no installer image names it. Check talosVersion: %s; if you raise it, add configForm: %[1]s", form)
+		members[0].config.skip("the running Talos version: no installer image specifies it. Check talosVersion: %s; if you raise it, add configForm: %[1]s", form)
 	}
 	if fleet.IsNewerMinor(c.TalosVersion, form) {
 		c.ConfigForm = form
@@ -145,7 +145,7 @@ func (s *state) convertMember(c *fleetfile.Cluster, m *stateNode) {
 		server.Address, server.PrivateIP = s.addresses(m.apply)
 		server.Name = uniqueName(cmp.Or(server.Hostname, server.Address), s.hasServer)
 		if _, err := netip.ParseAddr(server.Address); err != nil {
-			m.apply.skip("%s: %s is no IP address. Set address of the Server %s", m.apply, server.Address, server.Name)
+			m.apply.skip("%s: %s is not an IP address. Set address on the Server %s", m.apply, server.Address, server.Name)
 			server.Address = ""
 		}
 	}

@@ -64,7 +64,7 @@ func (s *state) load(path string) error {
 		mode, kind := resource.value("mode"), resource.value("type")
 		list := wanted[mode+" "+kind]
 		if list == nil && mode == "managed" && !seen[kind] {
-			resource.skip("resources of type %s: they stay with Terraform", kind)
+			resource.skip("resources of type %s: still managed by Terraform", kind)
 			seen[kind] = true
 		}
 		for _, i := range resource.lookup("instances").items() {
@@ -75,7 +75,7 @@ func (s *state) load(path string) error {
 	}
 	if len(s.configs) == 0 {
 		return fleet.Errorf(fleet.Invalid, "%s has no data source talos_machine_configuration; ephemeral resources are not in a state", root.at.File).
-			WithHint("take the settings from the running nodes: %s", fleet.Command("cluster adopt", fleet.NamePlaceholder, "--talosconfig", "FILE"))
+			WithHint("read the machine configs from the running nodes: %s", fleet.Command("cluster adopt", fleet.NamePlaceholder, "--talosconfig", "FILE"))
 	}
 	return nil
 }
@@ -83,7 +83,7 @@ func (s *state) load(path string) error {
 // stateError returns an error that says how to get a readable state.
 func stateError(file, problem string) error {
 	return fleet.Errorf(fleet.Invalid, "%s %s", file, problem).
-		WithHint("in the folder of the configuration, pipe `terraform state pull` or `tofu state pull` into `%s`", fleet.Command("import terraform", "-"))
+		WithHint("in the Terraform directory, pipe `terraform state pull` or `tofu state pull` into `%s`", fleet.Command("import terraform", "-"))
 }
 
 func (s *state) readState(path string) (file, text string, err error) {
@@ -117,19 +117,19 @@ func (s *state) parseState(path string) (*node, error) {
 	var problem string
 	switch err := json.Unmarshal([]byte(text), &head); {
 	case strings.TrimSpace(text) == "":
-		problem = "is empty, as it is after a move to a remote backend"
+		problem = "is empty; the state may be in a remote backend"
 	case slices.Contains([]string{".tf", ".tofu", ".tfvars", ".hcl"}, filepath.Ext(file)):
 		problem = "is HCL, and the import reads only the state"
 	case err != nil:
-		problem = "is no state: it is not JSON, or is cut off"
+		problem = "is not a state file: invalid or truncated JSON"
 	case head.Encrypted != "":
 		problem = "is encrypted by OpenTofu"
 	case head.Version == 0:
-		problem = "is no state; the output of terraform show and terraform output has another format"
+		problem = "is not a state file; terraform show and terraform output use a different format"
 	case head.Version != 4:
-		problem = "is no state of version 4, which Terraform writes since 0.12"
+		problem = "is not a version 4 state file (Terraform 0.12 and later)"
 	case len(head.Resources) == 0:
-		problem = "has no resources: nothing was applied in this workspace, or all was destroyed"
+		problem = "has no resources: nothing was applied in this workspace, or everything was destroyed"
 	}
 	if problem != "" {
 		return nil, stateError(file, problem)
@@ -159,7 +159,7 @@ func (s *state) members() (members []*stateNode) {
 		i := slices.IndexFunc(s.configs, func(c instance) bool { return c.value("machine_configuration") == input })
 		switch {
 		case i < 0:
-			apply.skip("%s: its machine config comes from no data source of this state. Take the node over: %s", apply, fleet.Command("cluster adopt", fleet.NamePlaceholder))
+			apply.skip("%s: its machine config is not from a data source in this state. Adopt the node: %s", apply, fleet.Command("cluster adopt", fleet.NamePlaceholder))
 		case slices.ContainsFunc(members, func(m *stateNode) bool { return m.apply.value("node") == apply.value("node") }):
 			apply.skip("%s: an earlier resource configures the same node", apply)
 		default:

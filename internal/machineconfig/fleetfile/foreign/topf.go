@@ -60,7 +60,7 @@ func (t *topf) load(path string) (file, error) {
 	f, err := t.read(path)
 	for i, line := range strings.Split(f.text, "\n") {
 		if valsReference.MatchString(line) {
-			t.skip(fleetfile.Position{File: path, Line: i + 1}, "a ref+ reference is not looked up: write its value into the output")
+			t.skip(fleetfile.Position{File: path, Line: i + 1}, "ref+ references are not resolved: add the value to the output")
 		}
 	}
 	return f, err
@@ -68,7 +68,7 @@ func (t *topf) load(path string) (file, error) {
 
 func (t *topf) readNodes() error {
 	t.root.skipFields(unsupportedImageFields)
-	t.root.skipFields(map[string]string{"nodesProvider": "programs are not run: add the nodes that it prints to nodes, and import again"})
+	t.root.skipFields(map[string]string{"nodesProvider": "nodes from a command are not imported: add its output to nodes, and import again"})
 	for _, key := range []string{"data", "sops", "schematicId"} { // known, even if nothing reads them
 		t.root.get(key)
 	}
@@ -84,7 +84,7 @@ func (t *topf) readNodes() error {
 		}
 		entry.get("data")
 		entry.skipFields(unsupportedImageFields)
-		entry.skipFields(map[string]string{"talosVersion": "a cluster has one version of Talos"})
+		entry.skipFields(map[string]string{"talosVersion": "a cluster has one Talos version"})
 		if err := t.readSchematic(m); err != nil {
 			return err
 		}
@@ -97,7 +97,7 @@ func (t *topf) readSchematic(m *member) error {
 	name, isFile := strings.CutPrefix(id.text(), "@")
 	if !isFile {
 		if id != nil {
-			id.skip("schematicId: only the image factory knows what an ID stands for: write a Schematic document")
+			id.skip("schematicId: only the Image Factory can resolve an ID: add a Schematic document")
 		}
 		return nil
 	}
@@ -114,7 +114,7 @@ func (t *topf) readSchematic(m *member) error {
 func (t *topf) readBundle() error {
 	path := t.resolve(cmp.Or(t.root.get("secretsPath").text(), "secrets.yaml"))
 	if provider := t.root.get("secretsProvider"); provider != nil {
-		provider.skip("secretsProvider: programs are not run: save what it prints as %s, remove this field, and import again", path)
+		provider.skip("secretsProvider: commands are not run: save its output as %s, remove this field, and import again", path)
 		return nil
 	}
 	f, err := t.load(path)

@@ -1,12 +1,12 @@
 name: cni-none
-title: A CNI of your own
+title: Custom CNI
 group: kubernetes
 description: |
-  Leaves Flannel out, so that Cilium, Calico or another network can be installed.
+  Disables Flannel so that you can install Cilium, Calico or another CNI.
 traps:
-  - Nodes stay NotReady until you install a CNI. Their installs end before that, and the kubeconfig works.
-  - On a running cluster Flannel is not removed. Delete its DaemonSet and reboot the nodes one after the other.
-  - With KubeSpan and advertise_kubernetes_networks KubeSpan carries pod traffic too; with Cilium leave that off.
+  - Nodes stay NotReady until you install a CNI. Their installs still complete, and the kubeconfig works.
+  - On a running cluster Flannel is not removed. Delete its DaemonSet and reboot the nodes one at a time.
+  - With advertise_kubernetes_networks, KubeSpan also carries pod traffic. Disable that option with Cilium.
 parameters: []
 example: {}
 patches:
@@ -24,5 +24,5 @@ patches:
       $patch: delete
 notes:
   - text: |
-      Install your CNI when the first nodes are installed. For example Cilium, which on Talos needs these settings:
+      Install your CNI once the first nodes are installed. For example, Cilium needs these settings on Talos:
       helm install cilium cilium/cilium --namespace kube-system --set ipam.mode=kubernetes --set cgroup.autoMount.enabled=false --set cgroup.hostRoot=/sys/fs/cgroup --set securityContext.capabilities.ciliumAgent="{CHOWN,KILL,NET_ADMIN,NET_RAW,IPC_LOCK,SYS_ADMIN,SYS_RESOURCE,DAC_OVERRIDE,FOWNER,SETGID,SETUID}" --set securityContext.capabilities.cleanCiliumState="{NET_ADMIN,SYS_ADMIN,SYS_RESOURCE}"

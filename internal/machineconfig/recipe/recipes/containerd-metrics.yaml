@@ -1,23 +1,22 @@
 name: containerd-metrics
-title: Metrics of containerd
+title: containerd metrics
 group: system
 description: |
-  Lets containerd answer with its metrics, for Prometheus, at /v1/metrics.
+  Exposes containerd metrics for Prometheus at /v1/metrics.
 traps:
-  - Everybody who reaches the port can read them. Listen on the private address, or turn on the cluster's firewall,
-    which opens the port only to nodes and pods.
-  - Until Talos 1.13 all settings of containerd are one file and a reboot applies it. To set several things there use the
-    recipe containerd.
+  - Anyone who can reach the port can read them. Listen on the private address, or enable the cluster's firewall, which opens the port
+    only to nodes and pods.
+  - Up to Talos 1.13, all containerd settings share one file and require a reboot. To combine settings, use the containerd recipe.
 parameters:
   - name: address
     type: string
     default: 0.0.0.0:11234
     help: Address and port to listen on; ${private_ip}:11234 is the node's private one.
     pattern: '([A-Za-z0-9.-]*|\[[0-9a-fA-F:]+\]):[0-9]{1,5}'
-    write: write address:port, like 0.0.0.0:11234
+    write: use address:port, like 0.0.0.0:11234
 example: {address: "0.0.0.0:11234"}
 conflicts: &one
-  - {with: pause-image, until: "1.13", why: &why "until Talos 1.13 both write the same file of containerd, and a node takes one; the recipe containerd does both"}
+  - {with: pause-image, until: "1.13", why: &why "up to Talos 1.13, both write the same containerd file; use the containerd recipe to combine them"}
   - {with: containerd, until: "1.13", why: *why}
   - {with: nvidia-default-runtime, until: "1.13", why: *why}
 patches:
@@ -41,4 +40,4 @@ patches:
 notes:
   - text: |
       {{ if since "1.14" }}containerd is restarted when the config is applied; pods keep running.{{ else }}Reboot the node to apply it.{{ end }}
-      Try it: curl http://NODE:11234/v1/metrics
+      Test it: curl http://NODE:11234/v1/metrics

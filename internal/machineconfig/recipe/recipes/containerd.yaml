@@ -1,37 +1,37 @@
 name: containerd
-title: Several settings of containerd
+title: containerd settings
 group: system
 description: |
-  Sets metrics, pause image, default runtime and settings of your own for containerd at once. Until Talos 1.13 they are one
-  file, so that single recipes would overwrite each other.
+  Configures containerd's metrics, pause image, default runtime and custom settings together. Up to Talos 1.13 they share one file, so
+  the individual recipes would overwrite each other.
 traps:
-  - Until Talos 1.13 a reboot applies it. From 1.14 containerd is restarted by itself; pods keep running.
-  - Settings of your own are TOML for the containerd of the Talos version, 1.7 until Talos 1.7 and 2 from 1.8 on. What it does not
-    know it ignores, what is no TOML keeps it from starting.
+  - Up to Talos 1.13, this requires a reboot. From 1.14, containerd restarts automatically and pods keep running.
+  - Custom settings are TOML for containerd 1.7 (up to Talos 1.7) or 2 (from Talos 1.8). Unknown settings are ignored, and invalid TOML
+    prevents containerd from starting.
 parameters:
   - name: metrics
     type: string
-    help: Address and port for metrics, like 0.0.0.0:11234; none where empty.
+    help: Metrics address and port, like 0.0.0.0:11234. Disabled if empty.
     pattern: '([A-Za-z0-9.-]*|\[[0-9a-fA-F:]+\]):[0-9]{1,5}'
-    write: write address:port, like 0.0.0.0:11234
+    write: use address:port, like 0.0.0.0:11234
   - name: pause_image
     type: string
-    help: Image of the pause container; Talos' own where empty.
+    help: Pause container image. Uses the Talos default if empty.
     pattern: '[a-z0-9][A-Za-z0-9._/:-]*(:[A-Za-z0-9._-]+|@sha256:[0-9a-f]{64})'
-    write: write an image like registry.example.com/pause:3.10
+    write: use an image like registry.example.com/pause:3.10
   - name: default_runtime
     type: string
-    help: Runtime of pods that name none, like nvidia; runc where empty.
+    help: Default runtime for pods, like nvidia. Uses runc if empty.
     pattern: '[a-z0-9][a-z0-9-]*'
-    write: write the name of a runtime, like nvidia
+    write: use the name of a runtime, like nvidia
   - name: extra
     type: text
-    help: Further settings as TOML. Write $${ for a plain ${.
+    help: Additional settings as TOML. Use $${ for a literal ${.
 checks:
   - parameter: metrics
-    text: '{{ if not (or .metrics .pause_image .default_runtime .extra) }}nothing would be set | write at least one of metrics, pause_image, default_runtime and extra{{ end }}'
+    text: '{{ if not (or .metrics .pause_image .default_runtime .extra) }}nothing would be set | specify at least one of metrics, pause_image, default_runtime and extra{{ end }}'
 conflicts:
-  - {with: containerd-metrics, until: "1.13", why: &why "until Talos 1.13 both write the same file of containerd, and a node takes one; the recipe containerd does both"}
+  - {with: containerd-metrics, until: "1.13", why: &why "up to Talos 1.13, both write the same containerd file; use the containerd recipe to combine them"}
   - {with: pause-image, until: "1.13", why: *why}
   - {with: nvidia-default-runtime, until: "1.13", why: *why}
 example: {metrics: "0.0.0.0:11234", pause_image: "registry.k8s.io/pause:3.8"}
@@ -80,4 +80,4 @@ patches:
 notes:
   - text: |
       {{ if since "1.14" }}containerd is restarted when the config is applied.{{ else }}Reboot the node to apply it.{{ end }}
-      See what is in force: talosctl read /etc/cri/conf.d/cri.toml
+      Verify: talosctl read /etc/cri/conf.d/cri.toml

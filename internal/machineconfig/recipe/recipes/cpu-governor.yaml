@@ -2,45 +2,44 @@ name: cpu-governor
 title: CPU governor
 group: system
 description: |
-  Keeps the processors at the speed you pay for. Linux often starts with a governor that saves power, which costs
-  dedicated servers a good part of their performance.
+  Sets the CPU frequency governor. Linux often defaults to a power-saving governor, which significantly reduces the performance of
+  dedicated (bare metal) servers.
 traps:
-  - A kernel argument applies from the next install or upgrade on, not when the config is applied. An upgrade to the
-    same version is enough. See what is in force with talos-manager node system NODE.
-  - machine.install.extraKernelArgs, as older guides have it, is refused since Talos 1.12; there the argument belongs
-    into the schematic, which works on every version.
-  - With the drivers intel_pstate and amd_pstate in active mode only performance and powersave exist.
+  - A kernel argument takes effect at the next install or upgrade, not when the config is applied. Upgrading to the same version is
+    enough. Verify with talos-manager node system NODE.
+  - Talos 1.12 and later reject machine.install.extraKernelArgs, which older guides use. The schematic method works on every version.
+  - The intel_pstate and amd_pstate drivers in active mode support only performance and powersave.
   - Cloud servers have no governor; the argument does nothing there, and method sysfs fails.
 parameters:
   - name: governor
     type: enum
     default: performance
-    help: What to set.
+    help: Governor to use.
     values:
       - {value: performance, help: always the highest frequency}
-      - {value: powersave, help: "the lowest, or what the processor itself thinks best with intel_pstate"}
-      - {value: schedutil, help: as the scheduler sees the load}
-      - {value: ondemand, help: up quickly when there is load}
-      - {value: conservative, help: up slowly when there is load}
+      - {value: powersave, help: "the lowest frequency, or chosen by the CPU with intel_pstate"}
+      - {value: schedutil, help: follows scheduler load}
+      - {value: ondemand, help: scales up quickly under load}
+      - {value: conservative, help: scales up slowly under load}
   - name: method
     type: enum
     default: schematic
     help: How to set it.
     values:
-      - {value: schematic, help: "kernel argument in the image: for all processors, from the next install or upgrade on"}
-      - {value: sysfs, help: "written while the node runs, at once and without reboot; needs the number of processors"}
-      - {value: install, until: "1.11", help: "machine.install.extraKernelArgs, from the next upgrade on"}
+      - {value: schematic, help: "kernel argument in the image: for all CPUs, from the next install or upgrade"}
+      - {value: sysfs, help: "applied immediately, without a reboot; requires the number of CPUs"}
+      - {value: install, until: "1.11", help: "machine.install.extraKernelArgs, from the next upgrade"}
   - name: cpus
     type: int
     min: 1
     max: 1024
-    help: For method sysfs, the number of logical processors of these servers.
+    help: Number of logical CPUs on these servers, for method sysfs.
 checks:
   - parameter: cpus
     text: |
       {{ if eq .method "sysfs" }}
-      {{ if not .cpus }}method sysfs needs it | write the number of logical processors, which all of these servers must have{{ end }}
-      {{ if has .cpus "$" }}it cannot be a variable | write the number of logical processors{{ end }}
+      {{ if not .cpus }}required for method sysfs | specify the number of logical CPUs, which all of these servers must have{{ end }}
+      {{ if has .cpus "$" }}it cannot be a variable | specify the number of logical CPUs{{ end }}
       {{ end }}
 example: {governor: performance}
 patches:
@@ -79,7 +78,7 @@ kernelArgs:
 notes:
   - text: |
       {{ if ne .method "sysfs" -}}
-      Upgrade nodes that run already, to the version they have: kernel arguments change only then.
+      Upgrade running nodes to their current version to apply the kernel arguments.
       {{- end }}
   - text: |
-      See what is in force: talos-manager node read NODE /sys/devices/system/cpu/cpu0/cpufreq/scaling_governor
+      Verify: talos-manager node read NODE /sys/devices/system/cpu/cpu0/cpufreq/scaling_governor

@@ -1,24 +1,24 @@
 name: custom-ca
-title: Custom certificate authority
+title: Custom CA
 group: registries
 description: |
-  Makes nodes trust certificates of your own authority, besides the public ones: for registries, for the discovery
-  service, for whatever Talos itself connects to. Pods have their own lists and are not changed.
+  Makes nodes trust your CA in addition to the public ones, for registries, the discovery service and anything else that Talos connects
+  to. Pods have their own trust stores and are not affected.
 traps:
-  - Only certificates; never put a key here.
-  - Until Talos 1.7 the certificates are added to a file at boot, which needs a reboot.
-  - When STATE is encrypted they are read after it is open, so a KMS server cannot use them.
+  - Add only certificates, never private keys.
+  - Up to Talos 1.7 the certificates are added to a file at boot, which needs a reboot.
+  - If STATE is encrypted, they are read after it is unlocked, so they cannot verify a KMS server.
 parameters:
   - name: certificates
     type: certificates
     required: true
-    help: One or several certificates as PEM.
+    help: One or more PEM certificates.
   - name: name
     type: string
     default: custom-ca
-    help: Name of the list, to have several.
+    help: Name of this bundle, if you use several.
     pattern: '[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?'
-    write: write a name of a-z, 0-9 and hyphens
+    write: use a name of a-z, 0-9 and hyphens
 patches:
   - until: "1.7"
     text: |

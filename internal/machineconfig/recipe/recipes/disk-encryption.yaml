@@ -2,41 +2,41 @@ name: disk-encryption
 title: Disk encryption
 group: disks
 description: |
-  Encrypts the partitions STATE (secrets and certificates of the node) and EPHEMERAL (images, logs, pod data, etcd) with
-  LUKS2. Each can have a key of its own kind.
+  Encrypts the STATE (node secrets and certificates) and EPHEMERAL (images, logs, pod data, etcd) partitions with LUKS2. Each can use a
+  different key type.
 traps:
-  - A static key of STATE stands unencrypted in the META partition of the same disk. Use a static key for EPHEMERAL only,
-    and encrypt STATE with another kind.
-  - nodeID is made of the SMBIOS UUID. It protects disks that leave the server, not a server that is taken whole. A new
-    mainboard changes the UUID and the data is lost; a UUID that is mostly one digit is refused at boot.
-  - A tpm key without Secure Boot is given to whatever boots. Use Secure Boot images with it.
+  - A static STATE key is stored unencrypted in the META partition of the same disk. Use a static key for EPHEMERAL only,
+    and encrypt STATE with another type.
+  - nodeID is derived from the SMBIOS UUID. It protects removed disks, but not a stolen server. Replacing the mainboard changes the
+    UUID, and the data is lost. A UUID that is mostly one digit is rejected at boot.
+  - Without Secure Boot, any system that boots can unseal a tpm key. Use Secure Boot images.
   - With a kms key on STATE the network must come up before the config is read, by DHCP, kernel arguments or META, and
     the KMS server's certificate cannot come from a custom CA.
-  - Only empty partitions are encrypted. Nodes that run keep theirs as they are, until cluster encrypt makes them anew, which
-    deletes what is on them.
-  - From Talos 1.11 this is VolumeConfig. Take patches with machine.systemDiskEncryption away, both at once are refused.
-  - Keep a way back in (a second key in another slot) before you upgrade nodes whose STATE is encrypted.
+  - Only empty partitions are encrypted. Running nodes are unchanged until cluster encrypt recreates their partitions, which deletes
+    their data.
+  - From Talos 1.11, this uses VolumeConfig. Remove patches with machine.systemDiskEncryption, which conflicts with it.
+  - Add a recovery key in another slot before you upgrade nodes with an encrypted STATE.
 parameters:
   - &kind
     name: state
     type: enum
     default: nodeID
-    help: Key of STATE.
+    help: Key type for STATE.
     values:
       - {value: none, help: not encrypted}
-      - {value: nodeID, help: made of the SMBIOS UUID and the partition's name}
+      - {value: nodeID, help: derived from the SMBIOS UUID and the partition's name}
       - {value: static, help: the passphrase}
-      - {value: kms, help: sealed by a server in the network}
-      - {value: tpm, help: sealed by the TPM of the server}
+      - {value: kms, help: sealed by a KMS server}
+      - {value: tpm, help: sealed by the server's TPM}
   - <<: *kind
     name: ephemeral
-    help: Key of EPHEMERAL.
+    help: Key type for EPHEMERAL.
   - name: passphrase
     type: secret
-    help: Of EPHEMERAL, where its key is static.
+    help: Passphrase for a static EPHEMERAL key.
   - name: state_passphrase
     type: secret
-    help: Of STATE, where its key is static. It stands unencrypted on the disk.
+    help: Passphrase for a static STATE key. It is stored unencrypted on the disk.
   - name: kms_endpoint
     type: url
     schemes: [https, grpc]
@@ -59,10 +59,10 @@ parameters:
     help: Bind the key of EPHEMERAL to a random value on STATE, so that wiping STATE makes EPHEMERAL unreadable.
   - name: tpm_check_secureboot
     type: bool
-    help: For tpm keys, refuse to make one while Secure Boot is off.
+    help: Require Secure Boot when enrolling a tpm key.
   - name: cipher
     type: enum
-    help: Cipher; aes-xts-plain64 where empty. The others are for processors without AES instructions.
+    help: Cipher. Defaults to aes-xts-plain64; the others are for CPUs without AES instructions.
     values:
       - {value: aes-xts-plain64}
       - {value: "xchacha12,aes-adiantum-plain64"}
@@ -70,23 +70,23 @@ parameters:
 checks:
   - parameter: passphrase
     text: |
-      {{- if and (eq .ephemeral "static") (not .passphrase) }}a static key needs it | write a long random one, as openssl rand -base64 32 makes{{ end }}
-      {{- if and (ne .ephemeral "static") .passphrase }}the key of EPHEMERAL is not static | leave it out, or choose static for ephemeral{{ end }}
+      {{- if and (eq .ephemeral "static") (not .passphrase) }}required for a static key | generate one with openssl rand -base64 32{{ end }}
+      {{- if and (ne .ephemeral "static") .passphrase }}the key of EPHEMERAL is not static | omit it, or choose static for ephemeral{{ end }}
   - parameter: state_passphrase
     text: |
-      {{- if and (eq .state "static") (not .state_passphrase) }}a static key needs it | write a long random one, as openssl rand -base64 32 makes{{ end }}
-      {{- if and (ne .state "static") .state_passphrase }}the key of STATE is not static | leave it out{{ end }}
+      {{- if and (eq .state "static") (not .state_passphrase) }}required for a static key | generate one with openssl rand -base64 32{{ end }}
+      {{- if and (ne .state "static") .state_passphrase }}the key of STATE is not static | omit it{{ end }}
   - parameter: kms_endpoint
-    text: '{{ if and (not .kms_endpoint) (or (eq .state "kms") (eq .ephemeral "kms")) }}a kms key needs it | write its URL like https://192.0.2.21:4443{{ end }}'
+    text: '{{ if and (not .kms_endpoint) (or (eq .state "kms") (eq .ephemeral "kms")) }}required for a kms key | use a URL like https://192.0.2.21:4443{{ end }}'
   - parameter: ephemeral
     text: '{{ if and (eq .state "none") (eq .ephemeral "none") }}nothing would be encrypted | choose a key for state or ephemeral{{ end }}'
   - parameter: ephemeral
-    text: '{{ if and (eq .state "none") (eq .ephemeral "static") }}the key would stand readable on STATE, which is not encrypted | choose a key for state too{{ end }}'
+    text: '{{ if and (eq .state "none") (eq .ephemeral "static") }}the key would be readable on STATE, which is not encrypted | choose a key for state too{{ end }}'
   - parameter: lock_to_state
     text: '{{ if and .lock_to_state (eq .ephemeral "none") }}EPHEMERAL is not encrypted | choose a key for ephemeral{{ end }}'
 conflicts:
   - with: disk-encryption-rotation
-    why: both list the keys of a partition, and lists add up; the rotation holds all keys while it lasts
+    why: both list a partition's keys, and lists are appended; the rotation recipe already includes all keys
 example: {state: nodeID, ephemeral: nodeID}
 patches:
   - until: "1.10"
@@ -147,10 +147,10 @@ patches:
 notes:
   - text: |
       {{ if eq .state "static" -}}
-      The passphrase of STATE is stored unencrypted in the META partition of the same disk. Everybody who has the disk can read
-      it. Choose nodeID, kms or tpm for state unless you know why not.
+      The STATE passphrase is stored unencrypted in the META partition of the same disk, so anyone with the disk can read it. Prefer
+      nodeID, kms or tpm for state.
       {{- end }}
   - text: |
-      Nodes that run already stay as they are. To encrypt their disks, one node after the other: talos-manager cluster encrypt CLUSTER
+      Running nodes are unchanged. To encrypt their disks one node at a time: talos-manager cluster encrypt CLUSTER
   - text: |
-      See the state: talosctl get volumestatus STATE EPHEMERAL -o yaml
+      Verify: talosctl get volumestatus STATE EPHEMERAL -o yaml

@@ -1,58 +1,58 @@
 name: harbor-mirror
-title: Harbor as pull-through cache
+title: Harbor pull-through cache
 group: registries
 description: |
-  Makes nodes pull the images of several registries through the proxy projects of one Harbor.
+  Pulls images from several registries through the proxy projects of one Harbor instance.
 traps:
-  - Harbor needs one proxy project for each registry, named with the same prefix. Make them first.
+  - Harbor needs one proxy project per registry, all with the same name prefix. Create them first.
   - Harbor has the project in its path, so the path must not be changed; the recipe sets overridePath.
-  - While Harbor is down the registries themselves are asked, unless skip_fallback is on.
+  - While Harbor is down, nodes pull from the upstream registries unless skip_fallback is set.
   - A Harbor that runs in the same cluster cannot serve the images that the cluster needs to start.
 parameters:
   - name: url
     type: url
     schemes: [https, http]
     required: true
-    help: Where Harbor answers.
+    help: Harbor URL.
   - name: registries
     type: list
     default: [docker.io, ghcr.io, gcr.io, registry.k8s.io]
     help: Registries that have a proxy project.
     pattern: '[A-Za-z0-9]([A-Za-z0-9.-]*[A-Za-z0-9])?(:[0-9]{1,5})?'
-    write: write registries like docker.io, one a line
+    write: use registries like docker.io, one per line
   - name: project_prefix
     type: string
     default: proxy-
-    help: What stands before the registry in the project's name.
+    help: Project name prefix, followed by the registry name.
     pattern: '[a-z0-9._-]*'
-    write: write lower-case letters, digits, dots, hyphens and underscores
+    write: use lower-case letters, digits, dots, hyphens and underscores
   - name: username
     type: string
-    help: User name, where the projects are not public.
+    help: Username, for private projects.
   - name: password
     type: secret
-    help: Its password.
+    help: Password for that user.
   - name: ca
     type: certificates
-    help: Certificate of the authority that signed Harbor's, where it is not a public one.
+    help: CA certificate, if Harbor uses a private CA.
   - name: skip_fallback
     type: bool
     since: "1.9"
-    help: Never ask the registries themselves.
+    help: Never fall back to the upstream registries.
 checks:
   - parameter: password
     text: |
-      {{- if and .username (not .password) }}it is missing | write the password of the user{{ end }}
-      {{- if and .password (not .username) }}there is no user name with it | write username too{{ end }}
+      {{- if and .username (not .password) }}a value is required | specify the password{{ end }}
+      {{- if and .password (not .username) }}requires a username | specify username too{{ end }}
   - parameter: ca
-    text: '{{ if and .ca (prefix .url "http://") }}the URL is not https | leave it out, or write an https:// URL{{ end }}'
+    text: '{{ if and .ca (prefix .url "http://") }}the URL is not https | omit it, or use an https:// URL{{ end }}'
   - parameter: url
-    text: '{{ if has .url "${" }}it cannot hold variables | write the URL itself{{ end }}'
+    text: '{{ if has .url "${" }}it cannot contain variables | specify a literal URL{{ end }}'
 conflicts:
   - with: registry-mirrors
-    why: both say where images of the same registries come from, and endpoints add up
+    why: both configure mirrors for the same registries, and endpoints are appended
   - with: manager-mirror
-    why: both say where images of the same registries come from, and endpoints add up
+    why: both configure mirrors for the same registries, and endpoints are appended
 example: {url: "http://harbor", username: admin, password: password}
 patches:
   - until: "1.11"
@@ -113,4 +113,4 @@ patches:
       {{- end }}
 notes:
   - text: |
-      Make the proxy projects in Harbor: {{ range $i, $r := .registries }}{{ if $i }}, {{ end }}{{ $.project_prefix }}{{ $r }}{{ end }}.
+      Create the proxy projects in Harbor: {{ range $i, $r := .registries }}{{ if $i }}, {{ end }}{{ $.project_prefix }}{{ $r }}{{ end }}.

@@ -1,34 +1,33 @@
 name: kernel-logs
-title: Send the kernel log
+title: Kernel log forwarding
 group: logs
 description: |
-  Sends the log of the kernel to a collector, as JSON, one message a line. It holds what Talos says while it starts, and
-  why a machine crashed.
+  Sends the kernel log to a collector as JSON lines. It includes Talos boot messages and the causes of crashes.
 traps:
-  - Nothing is encrypted. Send to an address in the private network.
-  - With the config alone it begins when the config is read. early adds a kernel argument, which begins with the network,
-    but applies from the next install or upgrade on.
-  - A name must be known to DNS outside of the cluster; rather use an address.
+  - Traffic is unencrypted. Send to an address in the private network.
+  - By default, forwarding starts when the config is read. early adds a kernel argument that starts it as soon as the network is up,
+    but takes effect only at the next install or upgrade.
+  - A hostname must resolve outside the cluster. Prefer an IP address.
 parameters:
   - name: destination
     type: url
     schemes: [tcp, udp]
     port: true
     required: true
-    help: Where to send it.
-    write: write a URL like tcp://10.0.0.9:5044/ or udp://10.0.0.9:5044/
+    help: Collector URL.
+    write: use a URL like tcp://10.0.0.9:5044/ or udp://10.0.0.9:5044/
   - name: name
     type: string
     default: remote-log
-    help: Name of the destination, to have several.
+    help: Name of this destination, if you use several.
     pattern: '[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?'
-    write: write a name of a-z, 0-9 and hyphens
+    write: use a name of a-z, 0-9 and hyphens
   - name: early
     type: bool
-    help: Send it from the start of the machine on, with a kernel argument in the schematic.
+    help: Forward from early boot, using a kernel argument in the schematic.
 checks:
   - parameter: destination
-    text: '{{ if and .early (has .destination "$") }}a kernel argument cannot hold variables | write the address itself, or leave early off{{ end }}'
+    text: '{{ if and .early (has .destination "$") }}a kernel argument cannot contain variables | specify a literal address, or disable early{{ end }}'
 example: {destination: "tcp://host:5044/"}
 patches:
   - text: |
@@ -41,5 +40,5 @@ kernelArgs:
 notes:
   - text: |
       {{ if .early -}}
-      Upgrade nodes that run already, to the version they have: kernel arguments change only then.
+      Upgrade running nodes to their current version to apply the kernel arguments.
       {{- end }}

@@ -1,35 +1,35 @@
 name: kubespan
-title: "KubeSpan: a WireGuard network between all nodes"
+title: "KubeSpan: WireGuard mesh"
 group: network
 description: |
-  Connects every node with every other over WireGuard, so that dedicated servers on a vSwitch, cloud servers and
-  servers elsewhere make one cluster. With advertise_kubernetes_networks it carries pod traffic too.
+  Connects all nodes in a WireGuard mesh, so that dedicated servers on a vSwitch, Cloud servers and servers elsewhere form one cluster.
+  With advertise_kubernetes_networks, it also carries pod traffic.
 traps:
-  - The MTU must be 80 less than that of the network below, 1320 on a vSwitch (1400). Too large a value shows as
-    connections that open and then hang.
-  - It finds its peers through cluster discovery, which is on by default. UDP port 51820 must be open between nodes.
-  - All nodes of a cluster need it. Nodes without it cannot reach those that have it, unless allow_down_peer_bypass is on.
-  - From Talos 1.13 it is a document. Take older patches with machine.network.kubespan away, both at once are refused.
+  - The MTU must be 80 less than that of the underlying network, so 1320 on a vSwitch (1400). If it is too large, connections open and
+    then hang.
+  - It finds its peers through cluster discovery, which is enabled by default. UDP port 51820 must be open between nodes.
+  - All nodes of a cluster need it. Nodes without it cannot reach those that have it, unless allow_down_peer_bypass is set.
+  - From Talos 1.13, this is a document. Remove patches with machine.network.kubespan, which conflicts with it.
 parameters:
   - name: mtu
     type: int
     min: 1280
     max: 8920
     default: 1320
-    help: MTU of the KubeSpan link; 80 less than the network below. 1320 on a vSwitch, 1370 in a Cloud network, 1420 on the internet.
+    help: MTU of the KubeSpan link; 80 less than the underlying network. 1320 on a vSwitch, 1370 in a Cloud network, 1420 on the internet.
   - name: advertise_kubernetes_networks
     type: bool
     default: true
-    help: Let KubeSpan carry the traffic between pods instead of the CNI's tunnel.
+    help: Route pod traffic over KubeSpan instead of the CNI's tunnel.
   - name: allow_down_peer_bypass
     type: bool
     default: false
-    help: Send traffic past KubeSpan, unencrypted, while a peer is down.
+    help: Bypass KubeSpan, unencrypted, while a peer is down.
   - name: endpoint_filters
     type: list
-    help: Which of a node's own addresses are offered to peers, as 10.0.0.0/8 or !192.168.0.0/16; all where empty.
+    help: Node addresses to advertise to peers, like 10.0.0.0/8 or !192.168.0.0/16. Defaults to all.
     pattern: '!?[0-9a-fA-F.:]+/[0-9]{1,3}'
-    write: write networks like 10.0.0.0/8, those to leave out with a ! before them
+    write: use CIDRs like 10.0.0.0/8, with a ! prefix to exclude one
 example:
   mtu: 1320
   advertise_kubernetes_networks: true
@@ -65,4 +65,4 @@ patches:
       {{- end }}
 notes:
   - text: |
-      See whether every peer is up: talos-manager node network NODE
+      Check that every peer is up: talos-manager node network NODE

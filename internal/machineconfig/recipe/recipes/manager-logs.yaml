@@ -2,14 +2,12 @@ name: manager-logs
 title: Send logs to Talos Manager
 group: logs
 description: |
-  Sends the logs of Talos' services and of the kernel to the manager, with the names of cluster and node. It keeps them over
-  reboots, and finds lines of all nodes. Logs of pods are not among them. The manager has to run with the setting
-  node-logs-listen.
+  Sends Talos service and kernel logs to the manager, tagged with cluster and node. The manager keeps them across reboots, and you can
+  search all nodes. Pod logs are not included. Requires the manager's node-logs-listen setting.
 traps:
-  - Nothing is encrypted. Use the address of the manager in a private network, and let nobody else reach the port.
-  - While the manager is down, a node keeps the last megabyte of each service, and sends it later.
-  - With a second destination a line counts as sent when one of the two has it. What the manager misses while it is down does
-    not come later.
+  - Traffic is unencrypted. Use the manager's private address, and restrict access to the port.
+  - While the manager is down, a node buffers the last megabyte per service and sends it later.
+  - With a second destination, a line counts as sent once either receives it. Lines that the manager misses while down are not resent.
   - A service that logs a line of more than 64 KiB sends nothing more until the next boot of its node.
 parameters:
   - name: manager
@@ -17,20 +15,20 @@ parameters:
     schemes: [tcp, udp]
     port: true
     required: true
-    help: Address and port of the manager, as node-logs-listen has it. Over UDP lines are lost when many come.
-    write: write a URL like tcp://10.0.0.2:5044/
+    help: Manager address and port, as in node-logs-listen. UDP drops lines under load.
+    write: use a URL like tcp://10.0.0.2:5044/
   - name: kernel
     type: bool
     default: true
-    help: Send the log of the kernel, too.
+    help: Also send the kernel log.
   - name: early
     type: bool
-    help: Send the log of the kernel from the start of the machine on, with a kernel argument in the schematic.
+    help: Send the kernel log from early boot, using a kernel argument in the schematic.
 checks:
   - parameter: early
-    text: '{{ if and .early (not .kernel) }}the log of the kernel is not sent | choose kernel, too{{ end }}'
+    text: '{{ if and .early (not .kernel) }}the kernel log is not sent | also enable kernel{{ end }}'
   - parameter: manager
-    text: '{{ if and .early (has .manager "$") }}a kernel argument cannot hold variables | write the address itself, or leave early off{{ end }}'
+    text: '{{ if and .early (has .manager "$") }}a kernel argument cannot contain variables | specify a literal address, or disable early{{ end }}'
 example: {manager: "tcp://10.0.0.2:5044/"}
 patches:
   - text: |
@@ -54,8 +52,8 @@ kernelArgs:
   - text: '{{ if .early }}talos.logging.kernel={{ .manager }}{{ end }}'
 notes:
   - text: |
-      See what comes: talos-manager log search --follow
+      Verify: talos-manager log search --follow
   - text: |
       {{ if .early -}}
-      Upgrade nodes that run already, to the version they have: kernel arguments change only then.
+      Upgrade running nodes to their current version to apply the kernel arguments.
       {{- end }}

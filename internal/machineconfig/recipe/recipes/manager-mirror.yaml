@@ -1,44 +1,44 @@
 name: manager-mirror
-title: Images through Talos Manager
+title: Talos Manager registry cache
 group: registries
 description: |
-  Makes nodes pull the images of containers through the manager, which fetches each once and keeps it. Saves time and rate limits, and
-  helps when a registry does not answer. Image names stay as they are. The manager has to run with the setting mirror-listen.
+  Pulls container images through the manager, which downloads each once and caches it. This speeds up pulls, avoids rate limits and
+  helps during registry outages. Image names are unchanged. Requires the manager's mirror-listen setting.
 traps:
-  - While the manager is down, nodes ask the registries themselves, unless skip_fallback is on.
-  - The manager logs in to registries with the setting mirror-logins. Each node can then pull what these logins can, and so can its pods.
-  - Over http anybody in between can read images, and change what a tag means. Use a private network, or https.
-  - An image whose tag was moved comes a minute later.
+  - While the manager is down, nodes pull from the upstream registries unless skip_fallback is set.
+  - The manager authenticates with the mirror-logins setting. All nodes and their pods can pull whatever those credentials allow.
+  - Over http, anyone on the network path can read images and redirect tags. Use a private network or https.
+  - A moved tag takes a minute to update.
 parameters:
   - name: manager
     type: url
     schemes: [http, https]
     required: true
-    help: Address and port of the manager, as mirror-listen has it.
-    write: write a URL like http://10.0.0.2:5000
+    help: Manager address and port, as in mirror-listen.
+    write: use a URL like http://10.0.0.2:5000
   - name: registries
     type: list
     default: [docker.io, ghcr.io, gcr.io, quay.io, registry.k8s.io, factory.talos.dev]
-    help: Registries whose images come through the manager, as its setting mirror-registries has them.
+    help: Registries to pull through the manager, as in its mirror-registries setting.
     pattern: '[A-Za-z0-9]([A-Za-z0-9.-]*[A-Za-z0-9])?(:[0-9]{1,5})?'
-    write: write registries like docker.io, one a line
+    write: use registries like docker.io, one per line
   - name: ca
     type: certificates
-    help: Certificate of the authority that signed the manager's, where it is not a public one.
+    help: CA certificate, if the manager uses a private CA.
   - name: skip_fallback
     type: bool
     since: "1.9"
-    help: Never ask the registries themselves.
+    help: Never fall back to the upstream registries.
 checks:
   - parameter: ca
-    text: '{{ if and .ca (prefix .manager "http://") }}the URL is not https | leave it out, or write an https:// URL{{ end }}'
+    text: '{{ if and .ca (prefix .manager "http://") }}the URL is not https | omit it, or use an https:// URL{{ end }}'
   - parameter: manager
-    text: '{{ if and .ca (has .manager "${") }}it cannot hold variables with a certificate | write the URL itself{{ end }}'
+    text: '{{ if and .ca (has .manager "${") }}it cannot contain variables with a certificate | specify a literal URL{{ end }}'
 conflicts:
   - with: registry-mirrors
-    why: both say where images of the same registries come from, and endpoints add up
+    why: both configure mirrors for the same registries, and endpoints are appended
   - with: harbor-mirror
-    why: both say where images of the same registries come from, and endpoints add up
+    why: both configure mirrors for the same registries, and endpoints are appended
 example: {manager: "http://10.0.0.2:5000"}
 patches:
   - until: "1.11"
@@ -82,4 +82,4 @@ patches:
       {{- end }}
 notes:
   - text: |
-      See what comes: talos-manager registry-cache status
+      Verify: talos-manager registry-cache status

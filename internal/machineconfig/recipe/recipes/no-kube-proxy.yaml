@@ -2,10 +2,10 @@ name: no-kube-proxy
 title: No kube-proxy
 group: kubernetes
 description: |
-  Leaves kube-proxy out, for a network that does its work, like Cilium with kubeProxyReplacement.
+  Disables kube-proxy, for a CNI that replaces it, like Cilium with kubeProxyReplacement.
 traps:
-  - Without a replacement no service of the cluster can be reached, DNS among them.
-  - On a running cluster kube-proxy is not removed. Delete its DaemonSet and reboot the nodes one after the other.
+  - Without a replacement, all Services are unreachable, including DNS.
+  - On a running cluster kube-proxy is not removed. Delete its DaemonSet and reboot the nodes one at a time.
 parameters: []
 example: {}
 patches:
@@ -22,5 +22,5 @@ patches:
       enabled: false
 notes:
   - text: |
-      For Cilium, with KubePrism (on by default), add:
+      For Cilium, with KubePrism (enabled by default), add:
       --set kubeProxyReplacement=true --set k8sServiceHost=localhost --set k8sServicePort=7445

@@ -2,12 +2,12 @@ name: node-labels
 title: Node labels
 group: kubernetes
 description: |
-  Labels the Kubernetes nodes of these servers. Put the patch into the layer of the role, the config or the server whose
-  nodes are to have them. The labels that Talos gives control plane nodes are kept.
+  Labels the Kubernetes nodes of these servers. Add the patch to the relevant role, config or server layer. The default labels of
+  control plane nodes are kept.
 traps:
-  - Workers may not give themselves node-role.kubernetes.io, node-restriction.kubernetes.io and most other labels of kubernetes.io
-    (admission plugin NodeRestriction). A label rule of Talos Manager can, it uses the rights of an administrator.
-  - Taking the patch away takes the labels away.
+  - Workers cannot self-assign node-role.kubernetes.io, node-restriction.kubernetes.io or most other kubernetes.io labels
+    (NodeRestriction admission plugin). Use a Talos Manager rule, which has admin permissions.
+  - Removing the patch removes the labels.
 parameters:
   - name: labels
     type: map
@@ -15,15 +15,15 @@ parameters:
     key: '([a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?/)?[A-Za-z0-9]([A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?'
     pattern: '([A-Za-z0-9]([A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?)?'
     help: Labels and their values; values may be empty.
-    write: write key=value, one a line, the values of letters, digits, dots, underscores and hyphens
+    write: use key=value, one per line; values may contain letters, digits, dots, underscores and hyphens
   - name: control_planes
     type: bool
-    help: The labels are for control plane nodes only, which may have every label.
+    help: Apply only to control plane nodes, which can set any label.
 checks:
   - parameter: labels
     text: |
       {{- if not .control_planes }}{{ range .labels }}
-      {{- if or (prefix .Key "node-role.kubernetes.io/") (prefix .Key "node-restriction.kubernetes.io/") }}workers may not give themselves {{ .Key }} | use a label rule, or set control_planes where only they are meant{{ end }}
+      {{- if or (prefix .Key "node-role.kubernetes.io/") (prefix .Key "node-restriction.kubernetes.io/") }}workers cannot self-assign {{ .Key }} | use a label rule, or set control_planes to target only control planes{{ end }}
       {{- end }}{{ end }}
 example: {labels: {example.com/rack: r13a25}}
 patches:

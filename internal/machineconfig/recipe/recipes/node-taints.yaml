@@ -2,23 +2,23 @@ name: node-taints
 title: Node taints
 group: kubernetes
 description: |
-  Taints the Kubernetes nodes of these servers, so that only pods that tolerate it run there. Put the patch into the layer of
-  the role, the config or the server whose nodes are to have them. The taint that Talos gives control plane nodes is kept.
+  Taints the Kubernetes nodes of these servers, so that only pods with a matching toleration run there. Add the patch to the relevant
+  role, config or server layer. The default taint of control plane nodes is kept.
 traps:
-  - Workers may not change their own taints (admission plugin NodeRestriction). They get them when they join, so on nodes that
-    run already nothing happens; use a label rule of Talos Manager, or kubectl taint, there.
-  - Everything that has to run on such a node, storage and monitoring too, needs a toleration.
+  - Workers cannot change their own taints (NodeRestriction admission plugin) and get them only when they join. For running nodes, use
+    a Talos Manager rule or kubectl taint.
+  - Every workload on these nodes needs a toleration, including storage and monitoring.
 parameters:
   - name: taints
     type: map
     required: true
     key: '([a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?/)?[A-Za-z0-9]([A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?'
     pattern: '([A-Za-z0-9]([A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?:|:)?(NoSchedule|PreferNoSchedule|NoExecute)'
-    help: Taints, as role=database:NoSchedule, or dedicated=NoSchedule where it has no value.
-    write: write key=value:Effect, one a line; effects are NoSchedule, PreferNoSchedule and NoExecute
+    help: Taints, like role=database:NoSchedule, or dedicated=NoSchedule without a value.
+    write: use key=value:Effect, one per line; effects are NoSchedule, PreferNoSchedule and NoExecute
   - name: control_planes
     type: bool
-    help: The taints are for control plane nodes only, which can change them at any time.
+    help: Apply only to control plane nodes, which can change their taints at any time.
 example: {taints: {role: "database:NoSchedule"}}
 patches:
   - name: workers
@@ -73,5 +73,5 @@ patches:
 notes:
   - text: |
       {{ if not .control_planes -}}
-      Workers that run already keep their taints. Taint them once:{{ range .taints }} kubectl taint node NODE {{ .Key }}{{ if has .Value ":" }}={{ else }}:{{ end }}{{ .Value }};{{ end }}
+      Running workers keep their taints. Taint them once:{{ range .taints }} kubectl taint node NODE {{ .Key }}{{ if has .Value ":" }}={{ else }}:{{ end }}{{ .Value }};{{ end }}
       {{- end }}

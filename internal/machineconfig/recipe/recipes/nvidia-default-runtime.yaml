@@ -2,21 +2,20 @@ name: nvidia-default-runtime
 title: "NVIDIA: default runtime"
 group: gpu
 description: |
-  Gives every pod of these nodes the nvidia runtime, so that pods need no runtimeClassName.
+  Makes nvidia the default runtime on these nodes, so that pods need no runtimeClassName.
 traps:
-  - All pods of the node get it, those of the system too. Without the container toolkit extension none of them starts.
-  - Until Talos 1.13 all settings of containerd are one file and a reboot applies it. To set several things there use the
-    recipe containerd.
+  - This affects all pods on the node, including system pods. None can start without the container toolkit extension.
+  - Up to Talos 1.13, all containerd settings share one file and require a reboot. To combine settings, use the containerd recipe.
   - It needs the extensions of nvidia-open, nvidia-proprietary or nvidia-fabric-manager in the image.
 parameters:
   - name: runtime
     type: string
     default: nvidia
-    help: Name of the runtime, as the extension brings it.
+    help: Runtime name, as provided by the extension.
     pattern: '[a-z0-9][a-z0-9-]*'
-    write: write the name of a runtime, like nvidia
+    write: use the name of a runtime, like nvidia
 conflicts:
-  - {with: containerd-metrics, until: "1.13", why: &why "until Talos 1.13 both write the same file of containerd, and a node takes one; the recipe containerd does both"}
+  - {with: containerd-metrics, until: "1.13", why: &why "up to Talos 1.13, both write the same containerd file; use the containerd recipe to combine them"}
   - {with: pause-image, until: "1.13", why: *why}
   - {with: containerd, until: "1.13", why: *why}
 example: {}

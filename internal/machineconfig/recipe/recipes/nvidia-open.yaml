@@ -2,28 +2,28 @@ name: nvidia-open
 title: "NVIDIA GPU: open drivers"
 group: gpu
 description: |
-  Drives NVIDIA GPUs of the Turing generation and newer with NVIDIA's open kernel modules.
-  Extensions, kernel modules and the sysctl belong together; this recipe gives all three.
+  Supports NVIDIA GPUs of the Turing generation and newer with NVIDIA's open kernel modules.
+  Configures the required extensions, kernel modules and sysctl.
 traps:
-  - Driver and container toolkit must be of the same driver version. Taken from the Image Factory for one Talos version they
-    are; do not mix the branches lts and production.
-  - The drivers belong to a Talos version. Upgrade with an image that has the extensions, else the modules do not load.
-  - net.core.bpf_jit_harden 1 weakens a hardening of Talos (KSPP); the container toolkit needs it.
-  - Using the drivers means accepting NVIDIA's licence.
-  - Use it for servers with such a GPU only; elsewhere the modules do not load and Talos says so again and again.
+  - The driver and container toolkit versions must match, as they do in the Image Factory for one Talos version. Do not mix the lts and
+    production branches.
+  - Drivers are tied to a Talos version. Upgrade with an image that includes the extensions, or the modules do not load.
+  - net.core.bpf_jit_harden 1 weakens Talos kernel hardening (KSPP), but the container toolkit requires it.
+  - Using the drivers means accepting NVIDIA's license.
+  - Use it only on servers with such a GPU. Elsewhere the modules fail to load, and Talos logs repeated errors.
 parameters:
   - name: branch
     type: enum
     since: "1.8"
     default: lts
-    help: Branch of the drivers.
+    help: Driver branch.
     values:
-      - {value: lts, help: long support}
+      - {value: lts, help: long-term support}
       - {value: production, help: "newer, for newer GPUs"}
 example: {}
 conflicts:
-  - {with: nvidia-proprietary, why: "each brings a driver of its own"}
-  - {with: nvidia-fabric-manager, why: "each brings a driver of its own"}
+  - {with: nvidia-proprietary, why: "each installs its own driver"}
+  - {with: nvidia-fabric-manager, why: "each installs its own driver"}
 patches:
   - until: "1.13"
     text: |
@@ -69,10 +69,10 @@ extensions:
       siderolabs/nvidia-container-toolkit-{{ .branch }}
 notes:
   - text: |
-      Put the extensions into the schematic first and install or upgrade the servers with it; apply the patch then.
-      See both: talos-manager node system NODE; talos-manager node read NODE /proc/driver/nvidia/version
+      Add the extensions to the schematic, install or upgrade the servers with it, then apply the patch.
+      Verify: talos-manager node system NODE; talos-manager node read NODE /proc/driver/nvidia/version
   - text: |
-      Make the runtime class, with kubectl apply -f:
+      Create the runtime class, with kubectl apply -f:
       apiVersion: node.k8s.io/v1
       kind: RuntimeClass
       metadata:
@@ -88,4 +88,4 @@ notes:
       Instead of the device plugin alone, NVIDIA's GPU operator can be used, without its own driver and toolkit:
       helm install gpu-operator nvidia/gpu-operator --set driver.enabled=false --set toolkit.enabled=false --set hostPaths.driverInstallDir=/usr/local
   - text: |
-      Try it: kubectl run nvidia-test --restart=Never -ti --rm --image nvcr.io/nvidia/cuda:12.1.0-base-ubuntu22.04 --overrides '{"spec": {"runtimeClassName": "nvidia"}}' nvidia-smi
+      Test it: kubectl run nvidia-test --restart=Never -ti --rm --image nvcr.io/nvidia/cuda:12.1.0-base-ubuntu22.04 --overrides '{"spec": {"runtimeClassName": "nvidia"}}' nvidia-smi

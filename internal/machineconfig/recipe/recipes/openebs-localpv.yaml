@@ -4,34 +4,34 @@ group: disks
 description: |
   Gives the OpenEBS LocalPV provisioner a directory on the node that the kubelet can mount into pods.
 traps:
-  - Until Talos 1.13 it is an extra mount of the kubelet, by default at /var/openebs/local. The kubelet's document of Talos 1.14 has
-    no such mounts; there it is a user volume below /var/mnt, and OpenEBS must be told the new path.
-  - Volumes that exist keep their old path when you upgrade to 1.14. Use keep_path for their nodes, or move the data and
-    make the volumes anew.
-  - keep_path uses the older section of the kubelet in place of its document. No other patch of these nodes may write
-    KubeletConfig then, and this way will end with some later Talos version.
-  - The directory is on EPHEMERAL. Resetting the node loses it, an upgrade keeps it (before 1.8 with --preserve only).
+  - Up to Talos 1.13, this is an extra kubelet mount, by default at /var/openebs/local. KubeletConfig in Talos 1.14 has no extra
+    mounts, so it is a user volume under /var/mnt, and you must configure the new path in OpenEBS.
+  - Existing volumes keep their old path when you upgrade to 1.14. Use keep_path for their nodes, or move the data and recreate the
+    volumes.
+  - keep_path uses the legacy kubelet section, which a future Talos version will remove. No other patch for these nodes may then set
+    KubeletConfig.
+  - The directory is on EPHEMERAL. A reset deletes it; an upgrade keeps it (before 1.8, only with --preserve).
 parameters:
   - name: path
     type: string
-    help: Directory on the node, /var/openebs/local where empty. On Talos 1.14 with keep_path only.
+    help: Directory on the node. Defaults to /var/openebs/local. On Talos 1.14, requires keep_path.
     pattern: '/var/[A-Za-z0-9._/-]+'
-    write: write a path below /var, like /var/openebs/local
+    write: use a path under /var, like /var/openebs/local
   - name: volume
     type: string
     default: openebs-local
     since: "1.14"
     help: Name of the user volume; its path is /var/mnt/NAME.
     pattern: '[A-Za-z0-9-]{1,34}'
-    write: write letters, digits and hyphens, 34 at most
+    write: use letters, digits and hyphens, 34 at most
   - name: keep_path
     type: bool
     since: "1.14"
-    help: Keep the directory of before, for nodes that have volumes there.
+    help: Keep the previous directory, for nodes with existing volumes.
 checks:
   - parameter: path
     since: "1.14"
-    text: '{{ if and .path (not .keep_path) }}on Talos 1.14 the directory is below /var/mnt | leave it out, or set keep_path too{{ end }}'
+    text: '{{ if and .path (not .keep_path) }}on Talos 1.14 the directory is under /var/mnt | omit it, or set keep_path too{{ end }}'
 example: {}
 patches:
   - until: "1.13"

@@ -2,23 +2,22 @@ name: pause-image
 title: Pause image
 group: system
 description: |
-  Takes the image that holds a pod's namespaces from another place, for clusters without the internet. A registry mirror
-  of registry.k8s.io does it too, and needs no new image at each upgrade.
+  Overrides the pause (sandbox) image, for air-gapped clusters. A mirror of registry.k8s.io also works, and does not need updating at
+  each upgrade.
 traps:
-  - Kubernetes cannot set this image; it is a setting of containerd.
-  - Until Talos 1.13 all settings of containerd are one file and a reboot applies it. To set several things there use the
-    recipe containerd.
-  - With containerd 2 (Talos 1.8) the setting has another name; the patch of an older guide is ignored without a word.
+  - This is a containerd setting; Kubernetes cannot set it.
+  - Up to Talos 1.13, all containerd settings share one file and require a reboot. To combine settings, use the containerd recipe.
+  - containerd 2 (Talos 1.8) renamed the setting, so patches from older guides are silently ignored.
 parameters:
   - name: image
     type: string
     default: registry.k8s.io/pause:3.10
     help: Image with tag or digest.
     pattern: '[a-z0-9][A-Za-z0-9._/:-]*(:[A-Za-z0-9._-]+|@sha256:[0-9a-f]{64})'
-    write: write an image like registry.example.com/pause:3.10
+    write: use an image like registry.example.com/pause:3.10
 example: {image: "registry.k8s.io/pause:3.8"}
 conflicts:
-  - {with: containerd-metrics, until: "1.13", why: &why "until Talos 1.13 both write the same file of containerd, and a node takes one; the recipe containerd does both"}
+  - {with: containerd-metrics, until: "1.13", why: &why "up to Talos 1.13, both write the same containerd file; use the containerd recipe to combine them"}
   - {with: containerd, until: "1.13", why: *why}
   - {with: nvidia-default-runtime, until: "1.13", why: *why}
 patches:
@@ -53,6 +52,6 @@ patches:
           sandbox = {{ quote .image }}
 notes:
   - text: |
-      {{ if since "1.14" }}containerd is restarted when the config is applied; pods keep their old image until they are made anew.
+      {{ if since "1.14" }}containerd is restarted when the config is applied; pods keep their old image until they are recreated.
       {{- else }}Reboot the node to apply it.{{ end }}
-      See it: talos-manager node containers NODE
+      Verify: talos-manager node containers NODE

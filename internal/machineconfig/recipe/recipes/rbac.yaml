@@ -1,13 +1,13 @@
 name: rbac
-title: Roles in the Talos API
+title: Talos API RBAC
 group: security
 description: |
-  Lets the Talos API look at the role in a client's certificate: os:admin may do everything, os:operator read and reboot,
-  os:reader read, os:etcd:backup take etcd snapshots. It is on for every cluster made by Talos 0.11 or newer, and cannot be
-  switched off since 1.12.
+  Makes the Talos API enforce the role in a client's certificate: os:admin has full access, os:operator can read and reboot, os:reader
+  can read, and os:etcd:backup can take etcd snapshots. It is enabled in clusters created with Talos 0.11 or newer, and cannot be
+  disabled since 1.12.
 traps:
-  - Make a talosconfig with the role os:admin before you switch it on, or you lock yourself out.
-  - Certificates made while it was off have no role and can do nothing afterwards.
+  - Create a talosconfig with the os:admin role before you enable it, or you will be locked out.
+  - Certificates issued while it was disabled have no role and lose all access.
 parameters: []
 example: {}
 patches:
@@ -18,7 +18,7 @@ patches:
           rbac: true
 notes:
   - text: |
-      Make a talosconfig with fewer rights: talos-manager cluster talosconfig CLUSTER --role os:reader -f reader
+      Create a read-only talosconfig: talos-manager cluster talosconfig CLUSTER --role os:reader -f reader
   - since: "1.12"
     text: |
-      Nothing to do on this Talos version: roles are always looked at.
+      Nothing to do on this Talos version: roles are always enforced.

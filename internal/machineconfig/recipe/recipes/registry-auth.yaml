@@ -1,49 +1,48 @@
 name: registry-auth
-title: Access to a private registry
+title: Private registry access
 group: registries
 description: |
-  Lets every node pull from a registry that wants a password, for Talos itself and for all pods, without imagePullSecrets.
-  Use it once for each registry.
+  Authenticates nodes to a private registry, for Talos and all pods, without imagePullSecrets. Use it once per registry.
 traps:
-  - Everybody who can start a pod can then use every image of the registry. Give the account the right to read only.
-  - Until Talos 1.13 containerd takes a changed password after a reboot only.
+  - Anyone who can start a pod can then use every image in the registry. Use a read-only account.
+  - Up to Talos 1.13, a password change requires a reboot.
   - The config holds the password; use an account that can be revoked.
-  - The name is the host of the registry as images have it, without https://; Docker Hub's is registry-1.docker.io.
+  - Use the registry host as in image references, without https://. For Docker Hub, use registry-1.docker.io.
 parameters:
   - name: registry
     type: string
     required: true
-    help: Host of the registry, with its port where it is not 443.
+    help: Registry host, with the port if not 443.
     pattern: '[A-Za-z0-9]([A-Za-z0-9.-]*[A-Za-z0-9])?(:[0-9]{1,5})?'
-    write: write a host like registry.example.com or registry.example.com:5000
+    write: use a host like registry.example.com or registry.example.com:5000
   - name: username
     type: string
-    help: User name.
+    help: Username.
   - name: password
     type: secret
     help: Password or access token.
   - name: auth
     type: secret
-    help: Instead of both, user name and password as Docker stores them, base64 of user:password.
+    help: Alternatively, base64 of user:password, as Docker stores it.
   - name: identity_token
     type: secret
-    help: Instead of these, an identity token.
+    help: Alternatively, an identity token.
   - name: ca
     type: certificates
-    help: Certificate of the authority that signed the registry's, where it is not a public one.
+    help: CA certificate, if the registry uses a private CA.
   - name: insecure_skip_verify
     type: bool
-    help: Do not check the registry's certificate. Anybody in between can then read the password and change images.
+    help: Skip TLS verification. Anyone on the network path can then read the password and modify images.
 checks:
   - parameter: username
     text: |
-      {{- if and (not .username) (not .auth) (not .identity_token) (not .ca) (not .insecure_skip_verify) }}nothing says how to log in | write a user name with its password, or auth, or an identity token{{ end }}
-      {{- if and .password (not .username) }}there is a password without it | write the user name{{ end }}
-      {{- if and .username (or .auth .identity_token) }}auth or identity_token say it too | write only one of them{{ end }}
+      {{- if and (not .username) (not .auth) (not .identity_token) (not .ca) (not .insecure_skip_verify) }}no credentials specified | specify a username with its password, or auth, or an identity token{{ end }}
+      {{- if and .password (not .username) }}required with a password | specify the username{{ end }}
+      {{- if and .username (or .auth .identity_token) }}conflicts with auth and identity_token | specify only one of them{{ end }}
   - parameter: password
-    text: '{{ if and .username (not .password) }}it is missing | write the password of the user{{ end }}'
+    text: '{{ if and .username (not .password) }}a value is required | specify the password{{ end }}'
   - parameter: auth
-    text: '{{ if and .auth .identity_token }}identity_token says it too | write only one of them{{ end }}'
+    text: '{{ if and .auth .identity_token }}conflicts with identity_token | specify only one of them{{ end }}'
 example: {registry: registry.example.com, username: robot, password: secret}
 patches:
   - until: "1.11"

@@ -2,28 +2,28 @@ name: registry-mirrors
 title: Registry mirrors
 group: registries
 description: |
-  Makes nodes pull images through caches near them, transparently: image names stay as they are. Saves time and rate
-  limits, and makes installs possible where the internet is not reachable.
+  Pulls images through nearby caches without changing image names. This speeds up pulls, avoids rate limits and allows air-gapped
+  installs.
 traps:
-  - A mirror that is down is skipped and the registry itself is asked, unless skip_fallback is on.
-  - The mirror sees which images you use and serves them; over http anybody in between can change them.
-  - Talos pulls from docker.io, registry.k8s.io, gcr.io, ghcr.io and, from 1.14, factory.talos.dev. Name each that you want.
-  - Several endpoints of one registry are tried in their order.
+  - If a mirror is down, nodes pull from the upstream registry unless skip_fallback is set.
+  - The mirror sees and serves your images. Over http, anyone on the network path can modify them.
+  - Talos pulls from docker.io, registry.k8s.io, gcr.io, ghcr.io and, from 1.14, factory.talos.dev. List each one to mirror.
+  - A registry's endpoints are tried in order.
 parameters:
   - name: mirrors
     type: map
     required: true
     key: '\*|[A-Za-z0-9]([A-Za-z0-9.-]*[A-Za-z0-9])?(:[0-9]{1,5})?'
-    help: For each registry its mirrors, separated by blanks; * is every registry.
+    help: Space-separated mirrors for each registry; * matches all registries.
     pattern: 'https?://[^ ]+( +https?://[^ ]+)*'
-    write: write registry=URL, one a line, like docker.io=http://10.5.0.1:5000
+    write: use registry=URL, one per line, like docker.io=http://10.5.0.1:5000
   - name: override_path
     type: bool
-    help: Use the path of the URLs as it is, without adding /v2. Needed where a mirror has a path, as in Harbor.
+    help: Use URL paths as is, without appending /v2. Required if a mirror has a path, as in Harbor.
   - name: skip_fallback
     type: bool
     since: "1.9"
-    help: Never ask the registry itself.
+    help: Never fall back to the upstream registry.
 example:
   mirrors:
     docker.io: http://10.5.0.1:5000
@@ -32,9 +32,9 @@ example:
     registry.k8s.io: http://10.5.0.1:5001
 conflicts:
   - with: harbor-mirror
-    why: both say where images of the same registries come from, and endpoints add up
+    why: both configure mirrors for the same registries, and endpoints are appended
   - with: manager-mirror
-    why: both say where images of the same registries come from, and endpoints add up
+    why: both configure mirrors for the same registries, and endpoints are appended
 patches:
   - until: "1.11"
     text: |

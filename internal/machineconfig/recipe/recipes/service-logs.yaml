@@ -1,15 +1,14 @@
 name: service-logs
-title: Send logs of the services
+title: Service log forwarding
 group: logs
 description: |
-  Sends the logs of Talos' own services (kubelet, containerd, etcd, extensions and others) to a collector like Vector,
-  Fluent Bit or Filebeat, as JSON, one message a line. Logs of pods are not among them.
+  Sends Talos service logs (kubelet, containerd, etcd, extensions and others) as JSON lines to a collector like Vector, Fluent Bit or
+  Filebeat. Pod logs are not included.
 traps:
-  - Nothing is encrypted. Send to an address in the private network, or to a collector on the node itself (127.0.0.1).
-  - A service name of the cluster is not known to the host; use an address. Logs of the start are kept until the collector
-    can be reached, but not for long.
-  - Over UDP long messages are cut or lost.
-  - Lists add up. To change a destination change the patch, do not add one.
+  - Traffic is unencrypted. Send to an address in the private network, or to a collector on the node itself (127.0.0.1).
+  - The host cannot resolve Service names, so use an IP address. Boot logs are buffered briefly until the collector is reachable.
+  - Over UDP, long messages are truncated or lost.
+  - Lists are appended. To change a destination, edit the patch instead of adding one.
 parameters:
   - name: destinations
     type: list
@@ -17,14 +16,14 @@ parameters:
     schemes: [tcp, udp]
     port: true
     required: true
-    help: Where to send them.
-    write: write URLs like tcp://10.0.0.9:5044/ or udp://127.0.0.1:12345/, one a line
+    help: Collector URLs.
+    write: use URLs like tcp://10.0.0.9:5044/ or udp://127.0.0.1:12345/, one per line
   - name: tags
     type: map
     since: "1.7"
     key: '[A-Za-z0-9_.-]+'
     help: Fields to add to every message, like cluster=prod.
-    write: write name=value, one a line
+    write: use name=value, one per line
 example:
   destinations: ["udp://127.0.0.1:12345/", "tcp://host:5044/"]
 patches:

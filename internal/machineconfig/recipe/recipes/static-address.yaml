@@ -5,22 +5,22 @@ description: |
   Gives a dedicated server its public addresses without DHCP: IPv4 as a single host with an on-link route to the gateway,
   IPv6 with the gateway fe80::1.
 traps:
-  - DHCP at Hetzner gives the address with its subnet (/25 to /27), whose other servers are then taken to be neighbours
-    and cannot be reached. With /32 all goes through the gateway.
-  - A wrong address or gateway leaves the node without network. Try it with talos-manager server apply NODE --mode try.
+  - Hetzner's DHCP assigns the address with its subnet (/25 to /27), so other servers in it are treated as on-link and are unreachable.
+    With /32, all traffic uses the gateway.
+  - A wrong address or gateway makes the node unreachable. Test with talos-manager server apply NODE --mode try.
   - Cloud servers get their addresses another way; limit the patch to dedicated servers (provider hetzner_robot).
-  - It does not help a node that has no network before it has its config. For that put the network into META.
-  - Interface names can change with the kernel. mac chooses the network card by what does not change.
+  - This does not help a node that has no network before it gets its config. In that case, configure the network in META.
+  - Interface names can change with the kernel. Use mac for a stable match.
 parameters:
   - name: interface
     type: string
-    help: Network card, like eth0 or enp0s31f6; where empty it is chosen by mac.
+    help: Network interface, like eth0 or enp0s31f6. If empty, mac selects it.
     pattern: '[a-z][A-Za-z0-9._-]{0,14}'
-    write: write the name of a network card, like eth0
+    write: use an interface name, like eth0
   - name: mac
     type: mac
     default: ${mac}
-    help: MAC address of the network card, where interface is empty.
+    help: MAC address of the network interface, if interface is empty.
   - name: address
     type: address
     default: ${public_ip}
@@ -28,24 +28,24 @@ parameters:
   - name: gateway
     type: address
     default: ${gateway}
-    help: Its gateway.
+    help: IPv4 gateway.
   - name: ipv6
     type: prefix
-    help: Public IPv6 address with prefix length, like 2001:db8:1:2::2/64; none where empty. ${public_ipv6}/64 is the server's own.
+    help: Public IPv6 address with prefix length, like 2001:db8:1:2::2/64; none if empty. ${public_ipv6}/64 is the server's own.
   - name: ipv6_gateway
     type: address
     default: fe80::1
-    help: Gateway of the IPv6 address.
+    help: IPv6 gateway.
   - name: nameservers
     type: list
     of: address
-    help: DNS servers; Talos' own choice (1.1.1.1 and 8.8.8.8) where empty. Those of Hetzner are 185.12.64.1 and 185.12.64.2.
+    help: DNS servers. Talos defaults to 1.1.1.1 and 8.8.8.8. Hetzner's are 185.12.64.1 and 185.12.64.2.
   - name: mtu
     type: int
     min: 1280
     max: 9000
     default: 1500
-    help: MTU of the network card.
+    help: Interface MTU.
 example: {interface: eth0, address: 203.0.113.7, gateway: 203.0.113.1, ipv6: "2001:db8:1:2::2/64"}
 patches:
   - until: "1.11"
@@ -114,4 +114,4 @@ patches:
       {{- end }}
 notes:
   - text: |
-      See what is in force: talos-manager node network NODE; for the routes, talosctl get routes
+      Verify: talos-manager node network NODE; for the routes, talosctl get routes

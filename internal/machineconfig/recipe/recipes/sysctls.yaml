@@ -2,18 +2,17 @@ name: sysctls
 title: Sysctls
 group: system
 description: |
-  Sets kernel parameters below /proc/sys. The one most people need is vm.max_map_count, without which Elasticsearch and
-  OpenSearch do not start.
+  Sets kernel parameters under /proc/sys. A common one is vm.max_map_count, which Elasticsearch and OpenSearch require.
 traps:
-  - They apply at once, without a reboot. Taking one away does not bring the old value back before the next reboot.
-  - Talos sets hardening values of its own (KSPP); what is set here wins over them.
+  - Changes apply immediately, without a reboot. Removing one does not restore the old value until the next reboot.
+  - These values override the Talos hardening defaults (KSPP).
 parameters:
   - name: sysctls
     type: map
     required: true
     key: '[A-Za-z0-9_][A-Za-z0-9_./-]*'
     help: Parameters and their values.
-    write: write name=value, one a line, like vm.max_map_count=262144
+    write: use name=value, one per line, like vm.max_map_count=262144
 example: {sysctls: {vm.max_map_count: "262144"}}
 patches:
   - until: "1.13"

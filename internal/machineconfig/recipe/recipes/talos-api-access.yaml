@@ -3,25 +3,25 @@ title: Talos API for pods
 group: kubernetes
 roles: [controlplane]
 description: |
-  Lets pods of chosen namespaces use the Talos API with chosen roles: for backups of etcd, for upgrade controllers, for the
-  Talos cloud controller manager. Such a pod asks for it with a ServiceAccount of talos.dev/v1alpha1.
+  Lets pods in selected namespaces use the Talos API with selected roles, for etcd backups, upgrade controllers or the Talos cloud
+  controller manager. Pods request access with a talos.dev/v1alpha1 ServiceAccount.
 traps:
-  - Everybody who can create objects in such a namespace has the role. os:admin can do everything to every node; give os:reader or
-    os:etcd:backup where that is enough.
-  - It is for control plane nodes; Talos refuses it on workers.
+  - Anyone who can create objects in these namespaces gets the role. os:admin has full access to every node, so prefer os:reader or
+    os:etcd:backup.
+  - For control plane nodes only; Talos rejects it on workers.
 parameters:
   - name: roles
     type: list
     required: true
     help: Roles that pods may have.
     pattern: 'os:(admin|operator|reader|etcd:backup|impersonator|meta:writer)'
-    write: write roles of os:admin, os:operator, os:reader, os:etcd:backup
+    write: choose from os:admin, os:operator, os:reader, os:etcd:backup
   - name: namespaces
     type: list
     required: true
-    help: Namespaces whose pods may ask.
+    help: Namespaces whose pods may request access.
     pattern: '[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?'
-    write: write names of namespaces, one a line
+    write: use namespace names, one per line
 example: {roles: ["os:reader"], namespaces: [kube-system]}
 patches:
   - until: "1.13"

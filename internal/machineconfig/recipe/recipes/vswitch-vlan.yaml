@@ -2,28 +2,28 @@ name: vswitch-vlan
 title: Private network on a vSwitch
 group: network
 description: |
-  Gives dedicated servers their private address on the VLAN of the cluster's vSwitch, beside the public one.
+  Assigns dedicated servers a private address on the cluster's vSwitch VLAN, in addition to the public one.
 traps:
-  - The MTU of a vSwitch is 1400. With the usual 1500, big packets vanish and connections hang after their start.
+  - A vSwitch has an MTU of 1400. With the usual 1500, large packets are dropped and connections hang.
   - Cloud servers cannot have a VLAN interface; they reach the vSwitch through their Cloud network. Limit the patch to
     dedicated servers (provider hetzner_robot) in a mixed cluster.
-  - Interface names can change with the kernel. mac chooses the network card by what does not change.
-  - With a static public address (recipe static-address) set dhcp to false and choose the card in the same way.
-  - From Talos 1.12 a card that has a config of its own gets no address by DHCP unless the patch says so.
+  - Interface names can change with the kernel. Use mac for a stable match.
+  - With a static public address (static-address recipe), set dhcp to false and select the interface the same way.
+  - From Talos 1.12, a configured interface uses DHCP only if the patch enables it.
 parameters:
   - name: interface
     type: string
-    help: Network card, like eth0 or enp0s31f6; where empty it is chosen by mac.
+    help: Network interface, like eth0 or enp0s31f6. If empty, mac selects it.
     pattern: '[a-z][A-Za-z0-9._-]{0,14}'
-    write: write the name of a network card, like eth0
+    write: use an interface name, like eth0
   - name: mac
     type: mac
     default: ${mac}
-    help: MAC address of the network card, where interface is empty.
+    help: MAC address of the network interface, if interface is empty.
   - name: dhcp
     type: bool
     default: true
-    help: Let the card itself get its public address by DHCP.
+    help: Use DHCP for the parent interface's public address.
   - name: address
     type: prefix
     default: ${private_ip}/21
@@ -44,8 +44,8 @@ parameters:
     type: map
     key: '[0-9a-fA-F.:]+/[0-9]{1,3}'
     of: address
-    help: Further networks and the gateways to them, as 10.0.0.0/16=10.0.0.1 for the Cloud network that is coupled to the vSwitch.
-    write: write network=gateway, one a line, like 10.0.0.0/16=10.0.0.1
+    help: Additional CIDRs and their gateways, like 10.0.0.0/16=10.0.0.1 for a Cloud network connected to the vSwitch.
+    write: use CIDR=gateway, one per line, like 10.0.0.0/16=10.0.0.1
 example: {interface: eth0}
 patches:
   - until: "1.11"
@@ -108,4 +108,4 @@ patches:
       {{- end }}
 notes:
   - text: |
-      Add the servers to the vSwitch before they boot with this. See the link: talos-manager node network NODE
+      Add the servers to the vSwitch before they boot with this. Check the link: talos-manager node network NODE

@@ -67,7 +67,7 @@ func (c *Counter) poll(ctx context.Context) {
 	}
 
 	if len(targets) == 0 && len(c.answered) > 0 {
-		c.failures = append(c.failures, "nobody is there to ask")
+		c.failures = append(c.failures, "no node is available to query")
 	}
 	for _, address := range targets {
 		podName, err := c.requestPodName(ctx, address)

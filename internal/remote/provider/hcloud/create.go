@@ -33,7 +33,7 @@ func (d *Driver) CreateServer(ctx context.Context, s provider.NewServer) (provid
 		return provider.Server{}, d.createError(ctx, s, err)
 	}
 	if result.Server == nil || result.Server.ID == 0 {
-		return provider.Server{}, fleet.Errorf(fleet.Unavailable, "hcloud: create server %s: the answer names no server", s.Name)
+		return provider.Server{}, fleet.Errorf(fleet.Unavailable, "hcloud: create server %s: the response has no server", s.Name)
 	}
 	return convertServer(result.Server), nil
 }
@@ -60,7 +60,7 @@ func (d *Driver) createOptions(ctx context.Context, s provider.NewServer) (opts 
 	if s.NetworkID != "" {
 		id, err := strconv.ParseInt(s.NetworkID, 10, 64)
 		if err != nil {
-			return opts, fleet.Errorf(fleet.Invalid, "%q is not the id of a Cloud network", s.NetworkID)
+			return opts, fleet.Errorf(fleet.Invalid, "%q is not a Cloud network ID", s.NetworkID)
 		}
 		opts.Networks = []*hcloud.Network{{ID: id}}
 		opts.Labels[networkLabel] = s.NetworkID
@@ -97,7 +97,7 @@ func (d *Driver) ensureSpreadGroup(ctx context.Context, base, manager string) (*
 			return group, nil
 		}
 	}
-	return nil, fleet.Errorf(fleet.Invalid, "hcloud: no placement group %s has room", base).WithHint("delete unused ones at https://console.hetzner.cloud")
+	return nil, fleet.Errorf(fleet.Invalid, "hcloud: no placement group %s has capacity", base).WithHint("delete unused ones at https://console.hetzner.cloud")
 }
 
 // createError returns a *provider.NotCreatedError if err proves that the call made no server. Only the API's own answers 4xx do.
@@ -124,7 +124,7 @@ func (d *Driver) createError(ctx context.Context, s provider.NewServer, err erro
 	case e.Code == hcloud.ErrorCodeUniquenessError:
 		return notCreated(provider.NameTaken, wrapped)
 	case e.Code == hcloud.ErrorCodePlacementError && s.SpreadGroup == "":
-		return notCreated(provider.SoldOut, fleet.Errorf(fleet.Unavailable, "Hetzner has no host for a %s in %s", s.Type, s.Location))
+		return notCreated(provider.SoldOut, fleet.Errorf(fleet.Unavailable, "Hetzner has no capacity for %s in %s", s.Type, s.Location))
 	case e.Code == hcloud.ErrorCodePlacementError, e.Code == hcloud.ErrorCodeServiceError:
 		// The placement group has filled up since it was read, so the next try takes the next one.
 		return notCreated(provider.Rejected, &fleet.Error{Kind: fleet.Conflict, Text: "hcloud: place server " + s.Name, Hint: "try again", Err: err})
@@ -136,7 +136,7 @@ func (d *Driver) createError(ctx context.Context, s provider.NewServer, err erro
 func (d *Driver) ServerNamed(ctx context.Context, name string) (provider.Server, error) {
 	s, _, err := d.api.Server.GetByName(ctx, name)
 	if err != nil {
-		return provider.Server{}, d.wrapError(ctx, err, "look for server %s", name)
+		return provider.Server{}, d.wrapError(ctx, err, "look up server %s", name)
 	}
 	if s == nil || !strings.EqualFold(s.Name, name) {
 		return provider.Server{}, fleet.Errorf(fleet.NotFound, "hcloud: the project has no server %s", name)
@@ -150,7 +150,7 @@ func (d *Driver) ServersLabeled(ctx context.Context, label, value string) (found
 		ListOpts: hcloud.ListOpts{LabelSelector: label + "=" + value, PerPage: pageSize}, Sort: []string{"id:asc"},
 	})
 	if err != nil {
-		return nil, d.wrapError(ctx, err, "look for servers with the label %s=%s", label, value)
+		return nil, d.wrapError(ctx, err, "look up servers with the label %s=%s", label, value)
 	}
 	for _, s := range all {
 		if s.Labels[label] == value {
@@ -177,7 +177,7 @@ func (d *Driver) Creation(ctx context.Context, id string) error {
 			continue
 		}
 		if a.Status == hcloud.ActionStatusError {
-			return fleet.Errorf(fleet.Refused, "hcloud: the creation of server %s has failed: %s: %s (%s)", s.Name, a.Command, a.ErrorMessage, a.ErrorCode)
+			return fleet.Errorf(fleet.Refused, "hcloud: creating server %s failed: %s: %s (%s)", s.Name, a.Command, a.ErrorMessage, a.ErrorCode)
 		}
 		busy = busy || a.Status == hcloud.ActionStatusRunning
 	}
@@ -202,7 +202,7 @@ func (d *Driver) DeleteServer(ctx context.Context, id string) error {
 	case hcloud.IsError(err, hcloud.ErrorCodeNotFound):
 		return nil
 	case hcloud.IsError(err, hcloud.ErrorCodeProtected):
-		return fleet.Errorf(fleet.Refused, "server %s is protected from deletion", s.Name).WithHint("if it is to go, remove the protection at https://console.hetzner.cloud")
+		return fleet.Errorf(fleet.Refused, "server %s is protected from deletion", s.Name).WithHint("to delete it, remove the protection at https://console.hetzner.cloud")
 	}
 	return d.wrapError(ctx, err, "delete server %s", s.Name)
 }

@@ -105,7 +105,7 @@ func convertServer(s *hcloud.Server) provider.Server {
 func (d *Driver) getServer(ctx context.Context, id string) (*hcloud.Server, error) {
 	n, err := strconv.ParseInt(id, 10, 64)
 	if err != nil || n <= 0 {
-		return nil, fleet.Errorf(fleet.Invalid, "%q is not the id of a Cloud server", id)
+		return nil, fleet.Errorf(fleet.Invalid, "%q is not a Cloud server ID", id)
 	}
 	s, _, err := d.api.Server.GetByID(ctx, n)
 	if err != nil {
@@ -116,7 +116,7 @@ func (d *Driver) getServer(ctx context.Context, id string) (*hcloud.Server, erro
 			WithHint("check at https://console.hetzner.cloud whether it was deleted or is in another project")
 	}
 	if s.ID != n {
-		return nil, fleet.Errorf(fleet.Unavailable, "hcloud: read server %s: the answer is about server %d", id, s.ID)
+		return nil, fleet.Errorf(fleet.Unavailable, "hcloud: read server %s: the response is about server %d", id, s.ID)
 	}
 	return s, nil
 }
@@ -145,7 +145,7 @@ func (d *Driver) Rename(ctx context.Context, id, name string) error {
 // SetVSwitch implements provider.Driver.
 func (d *Driver) SetVSwitch(_ context.Context, ids []string, _ string) ([]string, error) {
 	return nil, fleet.Errorf(fleet.Invalid, "cloud server %s cannot be in a vSwitch", strings.Join(ids, ", ")).
-		WithHint("attach it to a Cloud network that is coupled with the vSwitch")
+		WithHint("attach it to a Cloud network that is connected to the vSwitch")
 }
 
 // ensureKey uploads the public key under name, unless the account has it. If another key has the name, it uses FallbackKeyName.
@@ -163,13 +163,13 @@ func (d *Driver) ensureKey(ctx context.Context, name string, key ssh.PublicKey) 
 		}
 		// Either the same key was uploaded concurrently, or another key has the name. Check again.
 		if !hcloud.IsError(err, hcloud.ErrorCodeUniquenessError) {
-			return nil, d.wrapError(ctx, err, "upload our SSH key")
+			return nil, d.wrapError(ctx, err, "upload the manager's SSH key")
 		}
 	}
 	existing, err := d.findKey(ctx, key)
 	if existing == nil && err == nil {
-		return nil, fleet.Errorf(fleet.Invalid, "hcloud: upload our SSH key: other keys have the names %q and %q", name, provider.FallbackKeyName(name, key)).
-			WithHint("rename or delete one of them in the Cloud console")
+		return nil, fleet.Errorf(fleet.Invalid, "hcloud: upload the manager's SSH key: other keys have the names %q and %q", name, provider.FallbackKeyName(name, key)).
+			WithHint("rename or delete one of them in the Hetzner Console")
 	}
 	return existing, err
 }
@@ -179,7 +179,7 @@ func (d *Driver) findKey(ctx context.Context, key ssh.PublicKey) (*hcloud.SSHKey
 	fingerprint := ssh.FingerprintLegacyMD5(key)
 	keys, err := d.api.SSHKey.AllWithOpts(ctx, hcloud.SSHKeyListOpts{Fingerprint: fingerprint})
 	if err != nil {
-		return nil, d.wrapError(ctx, err, "look for our SSH key")
+		return nil, d.wrapError(ctx, err, "look up the manager's SSH key")
 	}
 	i := slices.IndexFunc(keys, func(k *hcloud.SSHKey) bool { return k.Fingerprint == fingerprint })
 	if i < 0 {
@@ -203,10 +203,10 @@ func (d *Driver) ArmRescue(ctx context.Context, id string, key ssh.PublicKey) (r
 		if err := d.disarm(ctx, s); err != nil {
 			return "", err
 		}
-		replaced = "an earlier activation of the rescue system, whose keys the API does not tell"
+		replaced = "an earlier rescue system activation, whose keys the API does not report"
 	}
 
-	_, err = d.runAction(ctx, "arm rescue of server "+id, func() (*hcloud.Action, error) {
+	_, err = d.runAction(ctx, "enable rescue on server "+id, func() (*hcloud.Action, error) {
 		r, _, err := d.api.Server.EnableRescue(ctx, s,
 			hcloud.ServerEnableRescueOpts{Type: hcloud.ServerRescueTypeLinux64, SSHKeys: []*hcloud.SSHKey{ours}})
 		return r.Action, err
@@ -215,7 +215,7 @@ func (d *Driver) ArmRescue(ctx context.Context, id string, key ssh.PublicKey) (r
 }
 
 func (d *Driver) disarm(ctx context.Context, s *hcloud.Server) error {
-	_, err := d.runAction(ctx, "disarm rescue of server "+strconv.FormatInt(s.ID, 10), func() (*hcloud.Action, error) {
+	_, err := d.runAction(ctx, "disable rescue on server "+strconv.FormatInt(s.ID, 10), func() (*hcloud.Action, error) {
 		a, _, err := d.api.Server.DisableRescue(ctx, s)
 		return a, err
 	})
@@ -260,7 +260,7 @@ func (d *Driver) runAction(ctx context.Context, description string, order func()
 	defer cancel()
 	err = d.api.Action.WaitFor(waitCtx, action)
 	if waitCtx.Err() != nil && ctx.Err() == nil {
-		return true, fleet.Errorf(fleet.Conflict, "hcloud: %s: action %d still runs", description, action.ID).WithHint("look again")
+		return true, fleet.Errorf(fleet.Conflict, "hcloud: %s: action %d is still running", description, action.ID).WithHint("check again")
 	}
 	return true, d.wrapError(ctx, err, "%s", description)
 }

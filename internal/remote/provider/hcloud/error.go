@@ -66,7 +66,7 @@ func (d *Driver) classifyError(err error) (fleet.Kind, string) {
 		if e.Code == string(hcloud.ErrorCodeLocked) || e.Code == string(hcloud.ErrorCodeConflict) {
 			return fleet.Conflict, "the server is busy: try again"
 		}
-		return fleet.Unavailable, "the action failed at Hetzner: try again, and if it fails again ask Hetzner support"
+		return fleet.Unavailable, "the action failed at Hetzner: try again, and contact Hetzner support if it persists"
 	}
 	if _, ok := errors.AsType[*fleet.Error](err); ok { // from the database, which counts calls for the rate limit
 		return fleet.Unavailable, fleet.HintOf(err)
@@ -75,9 +75,9 @@ func (d *Driver) classifyError(err error) (fleet.Kind, string) {
 		return fleet.Unauthorized, tokenHint // hcloud-go refuses to send such a token
 	}
 	if errors.Is(err, hcloud.ErrStatusCode) {
-		return fleet.Unavailable, outageHint + "; or the base URL is not that of the Cloud API"
+		return fleet.Unavailable, outageHint + "; or the Cloud API base URL is wrong"
 	}
-	return fleet.Unavailable, "check that this machine reaches " + DefaultURL + ", and https://status.hetzner.com"
+	return fleet.Unavailable, "check that the manager can reach " + DefaultURL + ", and see https://status.hetzner.com"
 }
 
 func httpStatus(e hcloud.Error) int {
@@ -88,8 +88,8 @@ func httpStatus(e hcloud.Error) int {
 }
 
 const (
-	tokenHint  = "create a token at https://console.hetzner.cloud (project, Security, API tokens, Read & Write) and give it to the account"
-	outageHint = "the Cloud API seems to be out of order: https://status.hetzner.com"
+	tokenHint  = "create a token at https://console.hetzner.cloud (project, Security, API tokens, Read & Write) and set it on the account"
+	outageHint = "the Cloud API appears to be down: https://status.hetzner.com"
 )
 
 // classifyCode maps an API error code, or else the HTTP status, to a kind and a hint.
@@ -98,26 +98,26 @@ func classifyCode(code hcloud.ErrorCode, status int) (fleet.Kind, string) {
 	case hcloud.ErrorCodeUnauthorized:
 		return fleet.Unauthorized, tokenHint
 	case "token_readonly":
-		return fleet.Forbidden, "the token may only read; " + tokenHint
+		return fleet.Forbidden, "the token is read-only; " + tokenHint
 	case hcloud.ErrorCodeForbidden:
-		return fleet.Forbidden, "the token may not do this; " + tokenHint
+		return fleet.Forbidden, "the token lacks permission; " + tokenHint
 	case hcloud.ErrorCodeNotFound:
 		return fleet.NotFound, ""
 	case hcloud.ErrorCodeLocked, hcloud.ErrorCodeConflict:
-		return fleet.Conflict, "an earlier action on the server still runs: try again"
+		return fleet.Conflict, "an earlier action on the server is still running: try again"
 	case hcloud.ErrorCodeUniquenessError:
-		return fleet.Conflict, "the project has this name already: choose another one"
+		return fleet.Conflict, "the name is already used in the project: choose another"
 	case hcloud.ErrorCodeProtected:
 		return fleet.Invalid, "remove the protection at https://console.hetzner.cloud first"
 	case hcloud.ErrorCodeResourceLocked:
-		return fleet.Invalid, "Hetzner has locked it: ask Hetzner support"
+		return fleet.Invalid, "Hetzner has locked it: contact Hetzner support"
 	case hcloud.ErrorCodeResourceLimitExceeded:
-		return fleet.Invalid, "the project's limit is reached: ask for more at https://console.hetzner.cloud"
+		return fleet.Invalid, "project limit reached: request an increase at https://console.hetzner.cloud"
 	case hcloud.ErrorCodeMaintenance, hcloud.ErrorCodeServerError, hcloud.ErrorCodeBadGateway, hcloud.ErrorCodeTimeout,
 		hcloud.ErrorCodeServiceError, hcloud.ErrorCodeUnknownError, hcloud.ErrorCodeResourceUnavailable, "unavailable":
 		return fleet.Unavailable, outageHint
 	case hcloud.ErrorDeprecatedAPIEndpoint:
-		return fleet.Internal, "Hetzner removed this call: you need a newer talos-manager"
+		return fleet.Internal, "Hetzner removed this endpoint: upgrade talos-manager"
 	}
 
 	switch {

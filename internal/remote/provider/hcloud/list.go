@@ -54,7 +54,7 @@ func (d *Driver) readPage(ctx context.Context, page int, found map[int64]provide
 	var servers []*hcloud.Server
 	var resp *hcloud.Response
 	tries := 0
-	err := wait.Until(ctx, "a call of the Cloud API", d.pollInterval, func(ctx context.Context) (done bool, err error) {
+	err := wait.Until(ctx, "a Cloud API request", d.pollInterval, func(ctx context.Context) (done bool, err error) {
 		servers, resp, err = d.api.Server.List(ctx, hcloud.ServerListOpts{
 			ListOpts: hcloud.ListOpts{Page: page, PerPage: pageSize}, Sort: []string{"id:asc"},
 		})
@@ -81,7 +81,7 @@ func (d *Driver) readPage(ctx context.Context, page int, found map[int64]provide
 func checkPage(page int, servers []*hcloud.Server, p *hcloud.Pagination) error {
 	switch {
 	case p == nil:
-		return incompleteListError("page %d does not say whether it is the last", page)
+		return incompleteListError("page %d does not report whether it is the last", page)
 	case p.NextPage != 0 && p.NextPage <= page:
 		return incompleteListError("page %d is followed by page %d", page, p.NextPage)
 	case p.NextPage != 0 && len(servers) < p.PerPage, p.NextPage == 0 && (page-1)*p.PerPage+len(servers) < p.TotalEntries:
@@ -91,7 +91,7 @@ func checkPage(page int, servers []*hcloud.Server, p *hcloud.Pagination) error {
 	seen := map[int64]bool{}
 	for _, s := range servers {
 		if s.ID == 0 || seen[s.ID] {
-			return incompleteListError("server %d twice or without id", s.ID)
+			return incompleteListError("server %d is listed twice or has no ID", s.ID)
 		}
 		seen[s.ID] = true
 	}
@@ -100,5 +100,5 @@ func checkPage(page int, servers []*hcloud.Server, p *hcloud.Pagination) error {
 
 func incompleteListError(format string, args ...any) error {
 	return fleet.Errorf(fleet.Unavailable, "hcloud: list servers: incomplete: "+format, args...).
-		WithHint("try again: servers may have come or gone while it was read")
+		WithHint("try again: servers may have been added or removed meanwhile")
 }

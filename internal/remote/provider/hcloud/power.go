@@ -37,10 +37,10 @@ func safeResets(s *hcloud.Server) ([]provider.Reset, error) {
 		return []provider.Reset{provider.PowerOn}, nil
 	case hcloud.ServerStatusDeleting:
 		return nil, fleet.Errorf(fleet.NotFound, "hcloud: server %s is being deleted", s.Name).
-			WithHint("check at https://console.hetzner.cloud who deletes it")
+			WithHint("check at https://console.hetzner.cloud who is deleting it")
 	case hcloud.ServerStatusInitializing, hcloud.ServerStatusRebuilding, hcloud.ServerStatusMigrating, hcloud.ServerStatusStopping:
 		return nil, fleet.Errorf(fleet.Conflict, "hcloud: server %s is %s", s.Name, s.Status).
-			WithHint("wait until Hetzner is done with it: https://console.hetzner.cloud")
+			WithHint("wait for Hetzner to finish: https://console.hetzner.cloud")
 	}
 	return []provider.Reset{provider.SoftReset, provider.HardReset}, nil
 }
@@ -78,7 +78,7 @@ func (d *Driver) Reset(ctx context.Context, id string, kind provider.Reset) erro
 
 	description := string(kind) + " of server " + id
 	if !slices.Contains(offered, kind) {
-		return fleet.Errorf(fleet.Conflict, "hcloud: %s: it is %s", description, s.Status).WithHint("look again")
+		return fleet.Errorf(fleet.Conflict, "hcloud: %s: it is %s", description, s.Status).WithHint("check again")
 	}
 	order := map[provider.Reset]func(context.Context, *hcloud.Server) (*hcloud.Action, *hcloud.Response, error){
 		provider.PowerOn: d.api.Server.Poweron, provider.SoftReset: d.api.Server.Reboot, provider.HardReset: d.api.Server.Reset, provider.PowerOff: d.api.Server.Poweroff,

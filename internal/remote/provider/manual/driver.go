@@ -52,7 +52,7 @@ func (Driver) SetVSwitch(ctx context.Context, ids []string, _ string) ([]string,
 			return nil, err
 		}
 	}
-	return nil, fleet.Errorf(fleet.Invalid, "server %s was added by hand: it cannot be in a vSwitch", strings.Join(ids, ", ")).
+	return nil, fleet.Errorf(fleet.Invalid, "server %s was added manually: it cannot be in a vSwitch", strings.Join(ids, ", ")).
 		WithHint("vSwitches connect dedicated servers of one Robot account")
 }
 
@@ -113,7 +113,7 @@ func parseID(ctx context.Context, id string) (netip.AddrPort, error) {
 	}
 	addrPort, err := netip.ParseAddrPort(id)
 	if err != nil {
-		return addrPort, fleet.Errorf(fleet.Invalid, "%q is not the address and port of a server that was added by hand", id)
+		return addrPort, fleet.Errorf(fleet.Invalid, "%q is not the address and port of a manually added server", id)
 	}
 	return addrPort, nil
 }

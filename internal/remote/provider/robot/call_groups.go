@@ -13,15 +13,15 @@ func (d *Driver) CallGroups() []provider.CallGroup {
 	for _, g := range []struct{ method, path, what string }{
 		{http.MethodPost, "/wol/1", "Wake-on-LAN"},
 		{http.MethodPost, "/reset/1", "Restarts"},
-		{http.MethodPost, "/vswitch/1/server", "Moves between vSwitches"},
-		{http.MethodGet, "/server", "Listings and names of servers"},
-		{http.MethodPost, "/key", "Uploads of the SSH key"},
-		{http.MethodGet, "/reset/1", "Questions how a server restarts"},
-		{http.MethodGet, "/boot/1/rescue", "Rescue system: asked and armed"},
-		{http.MethodGet, "/firewall/1", "Firewalls: asked and changed"},
-		{http.MethodGet, "/vswitch", "Questions about vSwitches"},
-		{http.MethodGet, "/key", "Questions about SSH keys"},
-		{http.MethodGet, "/ip/1", "Questions about IP addresses"},
+		{http.MethodPost, "/vswitch/1/server", "vSwitch moves"},
+		{http.MethodGet, "/server", "Server listings and renames"},
+		{http.MethodPost, "/key", "SSH key uploads"},
+		{http.MethodGet, "/reset/1", "Reset option queries"},
+		{http.MethodGet, "/boot/1/rescue", "Rescue system requests"},
+		{http.MethodGet, "/firewall/1", "Firewall requests"},
+		{http.MethodGet, "/vswitch", "vSwitch queries"},
+		{http.MethodGet, "/key", "SSH key queries"},
+		{http.MethodGet, "/ip/1", "IP address queries"},
 	} {
 		group, limit := rateLimitFor(g.method, g.path)
 		all = append(all, provider.CallGroup{Group: group, Description: g.what, Limit: limit, ReadsPower: group == power})

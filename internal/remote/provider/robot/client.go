@@ -146,7 +146,7 @@ func (c *Client) delete(ctx context.Context, path string, form url.Values) error
 
 // send makes the HTTP request, with basic authentication. Parameters go in a form body, even for DELETE.
 func (c *Client) send(ctx context.Context, r request) (response, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, callTimeout, errors.New("no answer within "+callTimeout.String()))
+	ctx, cancel := context.WithTimeoutCause(ctx, callTimeout, errors.New("no response within "+callTimeout.String()))
 	defer cancel()
 	var body io.Reader
 	if r.form != nil {
@@ -155,7 +155,7 @@ func (c *Client) send(ctx context.Context, r request) (response, error) {
 
 	req, err := http.NewRequestWithContext(ctx, r.method, c.baseURL+r.path, body)
 	if err != nil {
-		return response{}, fleet.Errorf(fleet.Invalid, "%s: %w", r, err).WithHint("correct the base URL of Robot, %s", c.baseURL)
+		return response{}, fleet.Errorf(fleet.Invalid, "%s: %w", r, err).WithHint("fix the Robot base URL, %s", c.baseURL)
 	}
 	req.SetBasicAuth(c.user, c.password)
 	req.Header.Set("Accept", "application/json")

@@ -119,18 +119,18 @@ func (d *Driver) Rename(ctx context.Context, id, name string) error {
 func (d *Driver) ensureKey(ctx context.Context, name string, key ssh.PublicKey) error {
 	have, err := d.api.HasKey(ctx, ssh.FingerprintLegacyMD5(key))
 	if err != nil || have {
-		return wrapf(err, "look for our SSH key")
+		return wrapf(err, "look up the manager's SSH key")
 	}
 	data := strings.TrimSpace(string(ssh.MarshalAuthorizedKey(key)))
 	err = d.api.CreateKey(ctx, name, data)
 	if !hasCode(err, "KEY_ALREADY_EXISTS") {
-		return wrapf(err, "upload our SSH key")
+		return wrapf(err, "upload the manager's SSH key")
 	}
 	// Either the same key was uploaded concurrently, or another key has the name.
 	if have, err := d.api.HasKey(ctx, ssh.FingerprintLegacyMD5(key)); err != nil || have {
-		return wrapf(err, "look for our SSH key")
+		return wrapf(err, "look up the manager's SSH key")
 	}
-	return wrapf(d.api.CreateKey(ctx, provider.FallbackKeyName(name, key), data), "upload our SSH key")
+	return wrapf(d.api.CreateKey(ctx, provider.FallbackKeyName(name, key), data), "upload the manager's SSH key")
 }
 
 func parseServerNumber(id string) (int64, error) {

@@ -92,23 +92,23 @@ func responseError(r request, resp response) error {
 
 	kind, hint := classifyError(e)
 	if e.Code == "RESET_MANUAL_ACTIVE" {
-		return &fleet.Error{Kind: kind, Text: r.String(), Hint: hint, Err: fmt.Errorf("a technician is at work on the server: %w", e)}
+		return &fleet.Error{Kind: kind, Text: r.String(), Hint: hint, Err: fmt.Errorf("a technician is working on the server: %w", e)}
 	}
 	return &fleet.Error{Kind: kind, Text: r.String(), Hint: hint, Err: e}
 }
 
 // plainHTTPError explains an error response without Robot's error object. It comes from the web server or a proxy in front of it.
 func plainHTTPError(r request, e *APIError) error {
-	kind, hint := fleet.Unavailable, "Robot seems to be out of order: https://status.hetzner.com"
+	kind, hint := fleet.Unavailable, "Robot appears to be down: https://status.hetzner.com"
 	switch e.Status {
 	case http.StatusUnauthorized:
 		kind, hint = fleet.Unauthorized, ""
 	case http.StatusForbidden:
 		return &blockedError{until: time.Now().Add(blockDuration), err: e}
 	case http.StatusServiceUnavailable:
-		hint = "Robot is in maintenance: https://status.hetzner.com"
+		hint = "Robot is under maintenance: https://status.hetzner.com"
 	case http.StatusNotFound, http.StatusMovedPermanently, http.StatusFound:
-		hint = "check that the base URL is that of the Robot webservice, " + DefaultURL
+		hint = "check that the base URL points to the Robot webservice, " + DefaultURL
 	}
 	return &fleet.Error{Kind: kind, Text: r.String(), Hint: hint, Err: e}
 }
@@ -121,13 +121,13 @@ type blockedError struct {
 }
 
 func (e *blockedError) Error() string {
-	return "robot blocks this address, after failed logins or too many calls: " + e.err.Error()
+	return "robot has blocked this address after failed logins or too many requests: " + e.err.Error()
 }
 
 // Unwrap makes fleet.KindOf see an Unavailable error.
 func (e *blockedError) Unwrap() []error {
-	return []error{fleet.Errorf(fleet.Unavailable, "robot blocks this address").
-		WithHint("wait: it continues by itself at %s; `%s` tries now", e.until.Format("15:04:05"), fleet.Command("account check", "")), e.err}
+	return []error{fleet.Errorf(fleet.Unavailable, "robot has blocked this address").
+		WithHint("wait: it resumes automatically at %s; `%s` retries now", e.until.Format("15:04:05"), fleet.Command("account check", "")), e.err}
 }
 
 // RetryAt returns when the block should be over.
@@ -136,7 +136,7 @@ func (e *blockedError) RetryAt() time.Time { return e.until }
 // WaitsFor describes the wait for display.
 func (e *blockedError) WaitsFor() string { return waitForUnblock }
 
-const waitForUnblock = "Robot to let this address in again"
+const waitForUnblock = "Robot to unblock this address"
 
 // temporaryError is an error that is worth retrying at a known time.
 type temporaryError struct {
@@ -160,21 +160,21 @@ func classifyError(e *APIError) (fleet.Kind, string) {
 	case "SERVER_NOT_FOUND":
 		return fleet.NotFound, "check at https://robot.hetzner.com/server whether the account still has it"
 	case "BOOT_NOT_AVAILABLE", "RESET_NOT_AVAILABLE", "WOL_NOT_AVAILABLE", "FIREWALL_NOT_AVAILABLE", "FIREWALL_PORT_NOT_FOUND":
-		return fleet.Invalid, "Robot does not offer this for this server: ask Hetzner support"
+		return fleet.Invalid, "Robot does not offer this for this server: contact Hetzner support"
 	case "RESET_MANUAL_ACTIVE":
-		return fleet.Refused, "wait for the mail from Hetzner, then try again"
+		return fleet.Refused, "wait for the email from Hetzner, then try again"
 	case "VSWITCH_IN_PROCESS", "FIREWALL_IN_PROCESS":
-		return fleet.Conflict, "Robot still works on an earlier change, up to two minutes: try again"
+		return fleet.Conflict, "Robot is still processing an earlier change (up to two minutes): try again"
 	case "BOOT_ALREADY_ENABLED", "BOOT_BLOCKED", "CONFLICT":
-		return fleet.Conflict, "something else changes the server now: try again"
+		return fleet.Conflict, "another change to the server is in progress: try again"
 	case "VSWITCH_VLAN_NOT_UNIQUE":
-		return fleet.Invalid, "the server is in another vSwitch with the same VLAN: take it out there first"
+		return fleet.Invalid, "the server is in another vSwitch with the same VLAN: remove it there first"
 	case "VSWITCH_LIMIT_REACHED", "VSWITCH_SERVER_LIMIT_REACHED", "VSWITCH_PER_SERVER_LIMIT_REACHED":
-		return fleet.Invalid, "a vSwitch holds at most 100 servers, a server is in at most 5: take something out first"
+		return fleet.Invalid, "the limits are 100 servers per vSwitch and 5 vSwitches per server: remove one first"
 	case "VSWITCH_NOT_AVAILABLE":
-		return fleet.Invalid, "the server's location or product has no vSwitches: ask Hetzner support"
+		return fleet.Invalid, "the server's location or product has no vSwitches: contact Hetzner support"
 	case "BOOT_ACTIVATION_FAILED", "BOOT_DEACTIVATION_FAILED", "RESET_FAILED", "WOL_FAILED", "INTERNAL_ERROR":
-		return fleet.Unavailable, "this usually passes: try again"
+		return fleet.Unavailable, "this is usually temporary: try again"
 	}
 
 	switch {
@@ -183,9 +183,9 @@ func classifyError(e *APIError) (fleet.Kind, string) {
 	case e.Status == http.StatusConflict:
 		return fleet.Conflict, ""
 	case e.Status == http.StatusForbidden:
-		return fleet.Forbidden, "give the webservice user this right at https://robot.hetzner.com/preferences/index"
+		return fleet.Forbidden, "grant the webservice user this permission at https://robot.hetzner.com/preferences/index"
 	case e.Status >= 500:
-		return fleet.Unavailable, "Robot seems to be out of order: https://status.hetzner.com"
+		return fleet.Unavailable, "Robot appears to be down: https://status.hetzner.com"
 	}
 
 	return fleet.Invalid, ""
@@ -201,14 +201,14 @@ func transportError(ctx context.Context, r request, err error) error {
 	}
 	return &fleet.Error{
 		Kind: fleet.Unavailable, Text: r.String(), Err: err,
-		Hint: "check that this machine reaches " + DefaultURL + ", and https://status.hetzner.com",
+		Hint: "check that the manager can reach " + DefaultURL + ", and see https://status.hetzner.com",
 	}
 }
 
 func malformedResponseError(path string, cause error) error {
 	return &fleet.Error{
-		Kind: fleet.Unavailable, Text: "robot: the answer to " + path + " makes no sense", Err: cause,
-		Hint: "Robot seems to be out of order, or the base URL is not its own: try again later",
+		Kind: fleet.Unavailable, Text: "robot: the response to " + path + " is malformed", Err: cause,
+		Hint: "Robot appears to be down, or the base URL is wrong: try again later",
 	}
 }
 

@@ -58,7 +58,7 @@ func (l *LoginTracker) admit(ctx context.Context, c *Client, r request) (*loginC
 		err := lg.queue.acquire(ctx, weight, deadline)
 		if errors.Is(err, errTooLate) {
 			if lg.queue.isIdle() { // no other call is to blame
-				return nil, fleet.Errorf(fleet.Unavailable, "%s was not sent: what came before left no time for its answer", r).WithHint("try again")
+				return nil, fleet.Errorf(fleet.Unavailable, "%s was not sent: earlier requests left no time for a response", r).WithHint("try again")
 			}
 			return nil, &queueFullError{r, lg.queue.estimateDrainTime(c.retryInterval)}
 		}
@@ -114,7 +114,7 @@ func (l *LoginTracker) checkNotRejected(lg *login, resource string, manualCheck 
 	if lg.rejectedAt.IsZero() || ((manualCheck || lg.blocked) && time.Since(lg.rejectedAt) >= blockDuration) {
 		return nil
 	}
-	return lg.rejectionError("was refused at " + lg.rejectedAt.Format("15:04:05") + " and is not tried again")
+	return lg.rejectionError("was rejected at " + lg.rejectedAt.Format("15:04:05") + " and is not retried")
 }
 
 func (c *loginCall) release() { c.login.queue.release(c.weight) }
@@ -159,7 +159,7 @@ func (c *loginCall) recordError(err error) error {
 	c.tracker.failures = append(earlier, now)
 	c.login.blocked = c.login.hasSucceeded && len(earlier) >= maxFailedLogins
 	c.login.rejectedAt, c.login.hasSucceeded = now, false
-	return c.login.rejectionError("was refused")
+	return c.login.rejectionError("was rejected")
 }
 
 // annotatePossibleBlock adds to an error after failed logins that the address may be blocked. Robot does not document what a
@@ -205,17 +205,17 @@ func (l *login) rejectionError(outcome string) error {
 	untilText := until.Format("15:04:05")
 	if l.blocked {
 		return temporaryError{fleet.Errorf(fleet.Unavailable, "robot: the login of webservice user %s %s, though it worked before", l.user, outcome).
-			WithHint("Robot seems to have blocked this address for ten minutes, after failed logins of other accounts. It continues after %s", untilText), until}
+			WithHint("Robot appears to have blocked this address for ten minutes, after failed logins of other accounts. It resumes after %s", untilText), until}
 	}
 	return fleet.Errorf(fleet.Unauthorized, "robot: the login of webservice user %s %s", l.user, outcome).
 		WithCause(fleet.Cause{Code: fleet.CodeCredentials}).
-		WithHint("give the account the right webservice user and password (https://robot.hetzner.com/preferences/index); "+
-			"three failed logins block this address for ten minutes, so the manager does not try these again. If they are "+
-			"right, `%s` tries them after %s", fleet.Command("account check", ""), untilText)
+		WithHint("set the correct webservice user and password (https://robot.hetzner.com/preferences/index); "+
+			"three failed logins block this address for ten minutes, so the manager does not retry them. If they are "+
+			"correct, `%s` retries them after %s", fleet.Command("account check", ""), untilText)
 }
 
 func permissionError(user, resource string) error {
-	return fleet.Errorf(fleet.Forbidden, "robot: webservice user %s may not use /%s", user, resource).
+	return fleet.Errorf(fleet.Forbidden, "robot: webservice user %s has no access to /%s", user, resource).
 		WithCause(fleet.Cause{Code: fleet.CodeCredentials}).
-		WithHint("give the user this right at https://robot.hetzner.com/preferences/index, then `%s`", fleet.Command("account check", ""))
+		WithHint("grant the user this permission at https://robot.hetzner.com/preferences/index, then `%s`", fleet.Command("account check", ""))
 }

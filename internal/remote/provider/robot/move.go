@@ -15,7 +15,7 @@ func (d *Driver) SetVSwitch(ctx context.Context, ids []string, vswitch string) (
 	wantID := int64(0)
 	if vswitch != "" {
 		if wantID, err = strconv.ParseInt(vswitch, 10, 64); err != nil {
-			return nil, fleet.Errorf(fleet.Invalid, "%q is not the number of a vSwitch", vswitch)
+			return nil, fleet.Errorf(fleet.Invalid, "%q is not a vSwitch number", vswitch)
 		}
 	}
 	servers := make([]int64, len(ids))
@@ -53,7 +53,7 @@ func (d *Driver) planMoves(ctx context.Context, servers []int64, wantID int64) (
 	}
 	if wantID != 0 && !slices.ContainsFunc(all, func(v VSwitch) bool { return v.ID == wantID }) {
 		return plan, fleet.Errorf(fleet.NotFound, "the account has no vSwitch %d", wantID).
-			WithHint("`%s` reads the vSwitches again", fleet.Command("server sync", ""))
+			WithHint("`%s` refreshes the vSwitches", fleet.Command("server sync", ""))
 	}
 
 	slices.SortStableFunc(all, func(a, b VSwitch) int { return cmp.Compare(a.readPriority(wantID), b.readPriority(wantID)) })
@@ -111,20 +111,20 @@ func (d *Driver) startMoves(ctx context.Context, plan movePlan, wantID int64) er
 	case len(plan.leave) > 0:
 		for v, servers := range plan.leave {
 			if err := d.api.LeaveVSwitch(ctx, v, servers...); err != nil {
-				return wrapf(err, "take servers %v out of vSwitch %d", servers, v)
+				return wrapf(err, "remove servers %v from vSwitch %d", servers, v)
 			}
 		}
-		return inProgressError("servers are being taken out of another vSwitch")
+		return inProgressError("servers are being removed from another vSwitch")
 	case len(plan.join) > 0:
 		if err := d.api.JoinVSwitch(ctx, wantID, plan.join...); err != nil {
-			return wrapf(err, "put servers %v into vSwitch %d", plan.join, wantID)
+			return wrapf(err, "add servers %v to vSwitch %d", plan.join, wantID)
 		}
-		return inProgressError("servers are being put into vSwitch " + strconv.FormatInt(wantID, 10))
+		return inProgressError("servers are being added to vSwitch " + strconv.FormatInt(wantID, 10))
 	}
 	return nil
 }
 
 // inProgressError returns the Conflict error for a change that Robot is still working on, which takes 10 to 120 s.
 func inProgressError(description string) error {
-	return fleet.Errorf(fleet.Conflict, "%s", description).WithHint("Robot works on it, up to two minutes: look again")
+	return fleet.Errorf(fleet.Conflict, "%s", description).WithHint("Robot can take up to two minutes: check again")
 }

@@ -21,7 +21,7 @@ func (d *Driver) Power(ctx context.Context, id string) (fleet.Power, error) {
 		return fleet.PowerUnknown, nil
 	}
 	if err != nil {
-		return fleet.PowerUnknown, fmt.Errorf("read the power of server %s: %w", id, err)
+		return fleet.PowerUnknown, fmt.Errorf("read the power state of server %s: %w", id, err)
 	}
 	return r.power(), nil
 }
@@ -65,7 +65,7 @@ func (d *Driver) AvailableResets(ctx context.Context, id string) ([]provider.Res
 	if hasCode(err, "RESET_NOT_AVAILABLE") {
 		return nil, nil
 	}
-	return r.availableResets(), wrapf(err, "read what resets server %s has", id)
+	return r.availableResets(), wrapf(err, "read the reset options of server %s", id)
 }
 
 // Reset implements provider.Driver.
@@ -85,7 +85,7 @@ func (d *Driver) orderReset(ctx context.Context, n int64, kind provider.Reset) e
 		if pressed, err := d.pressPowerButton(ctx, n, ResetPower); pressed || err != nil {
 			return err
 		}
-		return inProgressError("it was switched on a moment ago")
+		return inProgressError("it was just powered on")
 	case provider.SoftReset:
 		return d.api.Reset(ctx, n, ResetSoftware)
 	case provider.HardReset:
@@ -100,7 +100,7 @@ func (d *Driver) orderReset(ctx context.Context, n int64, kind provider.Reset) e
 		_, err = d.pressPowerButton(ctx, n, ResetPowerLong)
 		return err
 	}
-	return fleet.Errorf(fleet.Invalid, "robot has no %q", kind)
+	return fleet.Errorf(fleet.Invalid, "robot does not support %q", kind)
 }
 
 func (d *Driver) resetAndWake(ctx context.Context, n int64) error {
@@ -153,10 +153,10 @@ func (d *Driver) powerCycle(ctx context.Context, n int64) error {
 	if deadline, limited := ctx.Deadline(); limited && deadline.Before(giveUpAt.Add(d.api.retryInterval*7/2)) { // one poll, plus the response to the next press
 		giveUpAt = deadline.Add(-d.api.retryInterval * 7 / 2)
 	}
-	err = wait.Until(ctx, "the server to be off", d.api.retryInterval, func(ctx context.Context) (bool, error) {
+	err = wait.Until(ctx, "the server to power off", d.api.retryInterval, func(ctx context.Context) (bool, error) {
 		r, err := d.api.ResetOptions(ctx, n)
 		if err == nil && r.power() != fleet.PowerOff && time.Now().After(giveUpAt) {
-			err = fleet.Errorf(fleet.Conflict, "it is being switched off").WithHint("try again in some seconds")
+			err = fleet.Errorf(fleet.Conflict, "it is powering off").WithHint("try again in a few seconds")
 		}
 		return r.power() == fleet.PowerOff, err
 	})

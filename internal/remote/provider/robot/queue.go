@@ -105,7 +105,7 @@ func (q *callQueue) estimateDrainTime(perCall time.Duration) time.Time {
 	return time.Now().Add(min(time.Duration(1+len(q.waiting))*perCall, maxQueueDelay))
 }
 
-var errTooLate = errors.New("no time is left for an answer")
+var errTooLate = errors.New("no time left for a response")
 
 // withQueueDeadline returns a context that ends with errTooLate once less than latency remains until ctx's deadline. It also
 // returns ctx's own deadline, which orders the queue.
@@ -125,12 +125,12 @@ type queueFullError struct {
 	until time.Time
 }
 
-func (e *queueFullError) Error() string { return e.call.String() + " waits for its turn" }
+func (e *queueFullError) Error() string { return e.call.String() + " is queued" }
 
 // Unwrap makes fleet.KindOf see an Exhausted error: the call was not made.
 func (e *queueFullError) Unwrap() error {
-	return fleet.Errorf(fleet.Exhausted, "it waits for its turn at Robot").
-		WithHint("wait: it continues by itself at %s", e.until.Format(time.TimeOnly))
+	return fleet.Errorf(fleet.Exhausted, "the Robot request is queued").
+		WithHint("wait: it resumes automatically at %s", e.until.Format(time.TimeOnly))
 }
 
 // RetryAt returns when the queue should have drained.

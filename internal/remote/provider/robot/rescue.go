@@ -20,7 +20,7 @@ func (d *Driver) ArmRescue(ctx context.Context, id string, key ssh.PublicKey) (s
 		return "", err
 	}
 	replaced, err := d.armRescue(ctx, n, key)
-	return replaced, wrapf(err, "arm rescue of server %s", id)
+	return replaced, wrapf(err, "enable rescue on server %s", id)
 }
 
 func (d *Driver) armRescue(ctx context.Context, n int64, key ssh.PublicKey) (replaced string, err error) {
@@ -90,7 +90,7 @@ func (d *Driver) deactivateAny(ctx context.Context, n int64) (replaced string, e
 	if active == "" {
 		active = "rescue" // Robot said that something is armed, so assume that it is this
 	}
-	return "the boot configuration " + active + ", which somebody else armed", d.api.Deactivate(ctx, n, active)
+	return "the boot configuration " + active + ", which someone else activated", d.api.Deactivate(ctx, n, active)
 }
 
 // DisarmRescue implements provider.Driver.
@@ -103,7 +103,7 @@ func (d *Driver) DisarmRescue(ctx context.Context, id string, key ssh.PublicKey)
 	if err == nil && armed.Active && armed.describeIfNotOurs(ssh.FingerprintLegacyMD5(key)) == "" {
 		err = d.api.Deactivate(ctx, n, "rescue")
 	}
-	return wrapf(err, "disarm rescue of server %s", id)
+	return wrapf(err, "disable rescue on server %s", id)
 }
 
 // RescueArmed implements provider.Driver. Robot marks the activation as used when the server boots from the network: about 80 s

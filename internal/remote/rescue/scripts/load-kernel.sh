@@ -54,7 +54,7 @@ memory() { sed -n "s/^$1: *\([0-9]*\) kB/\1/p" /proc/meminfo; }
 
 # get URL FILE downloads a file. curl checks its length against Content-Length.
 get() {
-	curl -fsSL --connect-timeout 30 --speed-limit 1000 --speed-time 60 --retry 5 -o "$2" "$1" || fail 69 "$1 cannot be had"
+	curl -fsSL --connect-timeout 30 --speed-limit 1000 --speed-time 60 --retry 5 -o "$2" "$1" || fail 69 "$1 cannot be downloaded"
 	[ -s "$2" ] || fail 69 "$1 is empty"
 	echo "$1 has SHA-256 $(sha256sum "$2" | cut -d ' ' -f 1)"
 }
@@ -76,8 +76,8 @@ wipe() {
 
 phase checking
 [ -b "$disk" ] || fail 66 "there is no disk $disk: nothing was changed"
-first=$(length "$kernel") || fail 69 "$kernel cannot be had: nothing was changed"
-second=$(length "$initramfs") || fail 69 "$initramfs cannot be had: nothing was changed"
+first=$(length "$kernel") || fail 69 "$kernel cannot be downloaded: nothing was changed"
+second=$(length "$initramfs") || fail 69 "$initramfs cannot be downloaded: nothing was changed"
 if [ -n "$first" ] && [ -n "$second" ]; then
 	total=$((first + second))
 	# Three copies: the files, kexec's memory and the kernel's. Talos itself needs 2 GB.
@@ -97,16 +97,16 @@ get "$initramfs" "$store/initramfs.xz"
 
 phase loading
 kexec -l "$store/vmlinuz" --initrd="$store/initramfs.xz" --command-line="$(cat "$run/cmdline.$token")" ||
-	fail 70 "kexec does not take $kernel: nothing was changed"
+	fail 70 "kexec rejected $kernel: nothing was changed"
 [ "$(cat /sys/kernel/kexec_loaded)" = 1 ] || fail 70 "the kernel was not loaded: nothing was changed"
 
 # As in write-image.sh.
 phase wiping
 if [ -e "$run/off.$token" ]; then
 	now=stopped
-	fail 79 "it was called off: nothing was changed"
+	fail 79 "it was cancelled: nothing was changed"
 fi
-wipe || fail 71 "something on disk $disk does not let go of it: $(lsblk -nro NAME,TYPE "$disk" | tr '\n' ' ')"
+wipe || fail 71 "disk $disk is still in use: $(lsblk -nro NAME,TYPE "$disk" | tr '\n' ' ')"
 sync
 
 phase loaded

@@ -90,9 +90,9 @@ unavailable() {
 	ours=$(date -u +%s)
 	if [ "$1" = 60 ] && theirs=$(date -u -d "$(curl -skI --max-time 15 "$url" | tr -d '\r' | sed -n 's/^[Dd]ate: //p' | tail -n 1)" +%s) &&
 		[ $((ours - theirs > 3600 || theirs - ours > 3600)) = 1 ]; then
-		fail 77 "the clock of this machine says $(date -u -d "@$ours" '+%F %R'), that of the image's server $(date -u -d "@$theirs" '+%F %R') UTC: no certificate is valid then, and $url cannot be had: $2"
+		fail 77 "this machine's clock reads $(date -u -d "@$ours" '+%F %R'), the image server's $(date -u -d "@$theirs" '+%F %R') UTC: certificate validation fails, so $url cannot be downloaded: $2"
 	fi
-	fail 69 "image $url cannot be had: $2"
+	fail 69 "image $url cannot be downloaded: $2"
 }
 
 # look fetches the first bytes of the file to learn whether it exists, its type, its length and range support.
@@ -196,7 +196,7 @@ recognise() {
 	zst,"40 181 47 253 "* | xz,"253 55 122 88 90 0" | gz,"31 139 "*) ;;
 	zst,8?" 42 77 24 "* | zst,9?" 42 77 24 "*) return ;; # a skippable frame precedes the data
 	raw,*) size=$total && return ;;
-	*) fail 69 "what $url gives is no $format file (an error page perhaps)" ;;
+	*) fail 69 "$url is not a $format file (possibly an error page)" ;;
 	esac
 	[ "$format" = zst ] || return 0
 	flags=${b[4]}
@@ -317,7 +317,7 @@ gaveup() {
 	local code=0 text=''
 	[ ! -s "$run/why" ] || read -r code text <"$run/why"
 	[ "$code" = 0 ] || unavailable "$code" "$text"
-	fail 69 "image $url cannot be had"
+	fail 69 "image $url cannot be downloaded"
 }
 
 # write runs put, and retries if the download has to restart from the beginning.
@@ -328,7 +328,7 @@ write() {
 		[ ! -s "$run/why" ] || read -r code text <"$run/why"
 		if [ "$code" = 33 ] && [ "$restarts" -lt 5 ]; then
 			restarts=$((restarts + 1))
-			echo "the file is read from its beginning again: $text" >&2
+			echo "restarting the download: $text" >&2
 			phase writing
 			continue
 		fi
@@ -339,7 +339,7 @@ write() {
 		*"nput/output error"* | *"o such device"* | *"cannot write"* | *"rror writing"* | *"rite error"*) broken "writing to disk $disk failed: $text" ;;
 		esac
 		[ -b "$disk" ] || broken "$text"
-		fail 65 "what $url gives cannot be unpacked: ${text:-it breaks off}"
+		fail 65 "$url cannot be unpacked: ${text:-it is truncated}"
 	done
 	# Opening a disk that has just vanished creates a regular file of that name, in memory.
 	[ -b "$disk" ] || { rm -f "$disk" && broken ''; }
@@ -386,18 +386,18 @@ recognise
 
 if [ -n "$sum" ]; then
 	got=$(fetch | digest) || gaveup
-	[ "$got" = "$sum" ] || fail 65 "image $url has checksum $got, expected was $sum"
+	[ "$got" = "$sum" ] || fail 65 "image $url has checksum $got, expected $sum"
 fi
 
 # To cancel, the manager creates this file and then reads the phase. If wiping has not begun, no data will be lost.
 phase wiping
 if [ -e "$run/off.$token" ]; then
 	now=stopped
-	fail 79 "it was called off"
+	fail 79 "it was cancelled"
 fi
 fate=''
 bash "$where/release-disk.sh" "$disk" >/dev/null 2>&1 || true # the next line reports a disk that is still busy
-wipe || fail 71 "something on disk $disk does not let go of it: $(lsblk -nro NAME,TYPE "$disk" | tr '\n' ' ')"
+wipe || fail 71 "disk $disk is still in use: $(lsblk -nro NAME,TYPE "$disk" | tr '\n' ' ')"
 touched=yes fate='; what the disk held is gone, and nothing on it boots'
 if punch; then way=sparse; else way=dense; fi
 start=$(sectors)
@@ -406,7 +406,7 @@ while :; do
 	phase writing
 	write
 	digest=$(kept "$run/sum.$puts")
-	[ -z "$sum" ] || [ "$digest" = "$sum" ] || fail 65 "image $url has checksum $digest, expected was $sum"
+	[ -z "$sum" ] || [ "$digest" = "$sum" ] || fail 65 "image $url has checksum $digest, expected $sum"
 	phase verifying
 	if holds; then break; fi
 	# A disk may wrongly claim that a range reads as zero. In that case, write every byte.
