@@ -1,12 +1,14 @@
 package archtest
 
 import (
+	"cmp"
 	"go/ast"
 	"go/token"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -48,7 +50,7 @@ func TestDocLinksResolve(t *testing.T) {
 	}
 
 	for _, page := range docPages(t, root) {
-		if !reached[page] && !reached[filepath.Dir(page)] && !hasMoved(readFile(t, filepath.Join(root, page))) {
+		if !reached[page] && !reached[filepath.Dir(page)] {
 			t.Errorf("no link leads to %s", page)
 		}
 	}
@@ -62,7 +64,7 @@ func TestEveryPageIsListedAndIntroduced(t *testing.T) {
 	introduction := regexp.MustCompile(`^# .+\n\n[\p{L}\x60]`)
 	for _, page := range docPages(t, root) {
 		text := readFile(t, filepath.Join(root, page))
-		if filepath.Dir(page) != "docs" || hasMoved(text) {
+		if filepath.Dir(page) == "." || strings.HasPrefix(page, "docs/development/") {
 			continue
 		}
 		if !regexp.MustCompile(`(?m)^\| \[.+\]\(` + regexp.QuoteMeta(page) + `\) \|`).MatchString(readme) {
@@ -74,8 +76,50 @@ func TestEveryPageIsListedAndIntroduced(t *testing.T) {
 	}
 }
 
-// hasMoved reports whether a page only leads to its successor, for links in earlier releases.
-func hasMoved(page string) bool { return strings.HasPrefix(page, "This page has moved: ") }
+// Users find each common task by its usual name: in the README's index, and then in a heading of that page.
+func TestCommonTasksAreTwoStepsFromTheReadme(t *testing.T) {
+	t.Parallel()
+	root := filepath.Join("..", "..")
+	readme := readFile(t, filepath.Join(root, "README.md"))
+	for _, task := range []string{
+		"scale a node pool", "set up SSO", "give read-only access", "rotate the CA", "restore etcd",
+		"fix config drift", "open port 443", "upgrade Kubernetes", "import a cluster", "delete everything",
+	} {
+		row := regexp.MustCompile(`(?mi)^\| \[[^]]+\]\(([^)]+)\) \|.*` + task).FindStringSubmatch(readme)
+		if row == nil {
+			t.Errorf("no row of the README's index mentions %q", task)
+		} else if !headingAnchors(readFile(t, filepath.Join(root, row[1])))[anchorOf(task)] {
+			t.Errorf("%s has no heading %q", row[1], task)
+		}
+	}
+}
+
+// Messages, help, console pages and deployment files refer to the manual as docs/PAGE#ANCHOR, or as "HEADING" in
+// docs/PAGE.
+func TestProductReferencesToDocsResolve(t *testing.T) {
+	t.Parallel()
+	root := filepath.Join("..", "..")
+	reference := regexp.MustCompile(`(?:"([^"\\\n]+)\\?" in |[^/\w]|/blob/main/)(docs/[\w/.-]+\.(?:md|yaml|json))(?:#([\w-]+))?`)
+	found := 0
+	for _, file := range filesBelow(t, root, "internal", "client", "deploy", "scripts", "compose.yaml", "heroku.yml") {
+		text := readFile(t, filepath.Join(root, file))
+		if strings.HasSuffix(file, "_test.go") || !strings.Contains(text, "docs/") {
+			continue
+		}
+		for _, m := range reference.FindAllStringSubmatch(text, -1) {
+			found++
+			page, err := os.ReadFile(filepath.Join(root, m[2]))
+			if err != nil {
+				t.Errorf("%s: %s does not exist", file, m[2])
+			} else if anchor := cmp.Or(m[3], anchorOf(m[1])); anchor != "" && !headingAnchors(string(page))[anchor] {
+				t.Errorf("%s: %s has no heading #%s", file, m[2], anchor)
+			}
+		}
+	}
+	if found < 20 {
+		t.Errorf("found only %d references", found)
+	}
+}
 
 // Readers have only this repository. A comment must not cite a document outside it, and must describe any external issue that it
 // mentions. An issue's URL is allowed where it shows when a workaround can be removed.
@@ -97,21 +141,35 @@ func TestCommentsCiteOnlyAvailableDocuments(t *testing.T) {
 	})
 }
 
-// docPages returns the Markdown files at the root and under docs.
-func docPages(t *testing.T, root string) (all []string) {
+// docPages returns the Markdown files at the root, and under docs and examples.
+func docPages(t *testing.T, root string) []string {
 	t.Helper()
-	err := filepath.WalkDir(filepath.Join(root, "docs"), func(path string, d fs.DirEntry, err error) error {
-		if err == nil && strings.HasSuffix(path, ".md") {
-			name, err := filepath.Rel(root, path)
-			all = append(all, name)
-			return err
-		}
-		return err
+	pages := slices.DeleteFunc(filesBelow(t, root, "docs", "examples"), func(file string) bool {
+		return !strings.HasSuffix(file, ".md")
 	})
-	if err != nil {
-		t.Fatal(err)
+	return append(pages, "README.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "SECURITY.md", "CHANGELOG.md")
+}
+
+// filesBelow returns the files at or below paths, relative to root. It skips test data.
+func filesBelow(t *testing.T, root string, paths ...string) (files []string) {
+	t.Helper()
+	for _, path := range paths {
+		err := fs.WalkDir(os.DirFS(root), path, func(file string, d fs.DirEntry, err error) error {
+			switch {
+			case err != nil:
+				return err
+			case d.Name() == "testdata":
+				return fs.SkipDir
+			case d.Type().IsRegular():
+				files = append(files, file)
+			}
+			return nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
 	}
-	return append(all, "README.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "SECURITY.md", "CHANGELOG.md")
+	return files
 }
 
 func readFile(t *testing.T, file string) string {
@@ -127,7 +185,11 @@ func readFile(t *testing.T, file string) string {
 func headingAnchors(page string) map[string]bool {
 	all := map[string]bool{}
 	for _, m := range headingPattern.FindAllStringSubmatch(codeFencePattern.ReplaceAllString(page, ""), -1) {
-		all[strings.ReplaceAll(nonAnchorChars.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-")] = true
+		all[anchorOf(m[1])] = true
 	}
 	return all
+}
+
+func anchorOf(heading string) string {
+	return strings.ReplaceAll(nonAnchorChars.ReplaceAllString(strings.ToLower(heading), ""), " ", "-")
 }

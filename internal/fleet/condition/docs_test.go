@@ -16,8 +16,12 @@ func TestTheManualListsEveryState(t *testing.T) {
 	states := findInFiles(t, `(?:, [A-Z]\w+,|Word:) "([^"]+)"`, "condition.go", "cluster.go")
 	states[verb.Reboot.ProgressTitle], states[stoppedWord(verb.Install.Kind)] = true, true
 	listed := findInFiles(t, `(?m)(?:^\||\*\*,) \*\*([^*]+)`, "../../../docs/reference/alerts.md")
+	labels := map[string]bool{}
+	for word := range states {
+		labels[Label(word)] = true
+	}
 
-	if want, got := slices.Sorted(maps.Keys(states)), slices.Sorted(maps.Keys(listed)); !slices.Equal(got, want) {
+	if want, got := slices.Sorted(maps.Keys(labels)), slices.Sorted(maps.Keys(listed)); !slices.Equal(got, want) {
 		t.Errorf("docs/reference/alerts.md has the states\n%q, want\n%q", got, want)
 	}
 }
