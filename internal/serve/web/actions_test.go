@@ -86,7 +86,7 @@ func TestEveryVerbHasAPageWithoutCommandLineWords(t *testing.T) {
 	for target, ref := range map[verb.Target]string{verb.Server: nodes[0].ID, verb.Cluster: "prod"} {
 		for _, v := range verb.GeneratedFor(target) {
 			p := l.get(t, page.ActionURL(v, ref, nil), http.StatusOK)
-			text, _, _ := strings.Cut(p.text(), "The same from a shell")
+			text, _, _ := strings.Cut(p.text(), "CLI and API")
 			if strings.Contains(text, " --") || strings.Contains(text, "WWID") {
 				t.Errorf("%s has words of the command line: %s", p.path, text)
 			}
@@ -109,14 +109,14 @@ func TestARolloutListsItsNodesInOrderFromTheRecords(t *testing.T) {
 	}
 
 	l.get(t, "/clusters/prod/reboot?ticks=true&take="+nodes[3].ID, http.StatusOK).assertText(t, "Reboot 1 node", "--nodes=prod-w-4")
-	l.submit(t, p, "/clusters/"+c.ID+"/reboot", url.Values{"take": nil}, http.StatusUnprocessableEntity).assertText(t, "Tick at least one node")
+	l.submit(t, p, "/clusters/"+c.ID+"/reboot", url.Values{"take": nil}, http.StatusUnprocessableEntity).assertText(t, "Select at least one node")
 
 	l.addOperation(t, fleet.Operation{Kind: verb.Kubernetes.Kind, ClusterID: c.ID}, workflow.Change{State: fleet.Running})
 	l.get(t, "/servers/prod-w-4/rollback", http.StatusOK).assertText(t, "“Upgrade Kubernetes of prod” is running", "Let it finish first")
 
 	l.addRunningCluster(t, robot, "big", 3, 30)
 	l.get(t, "/clusters/big/reboot?atOnce=5", http.StatusOK).assertText(t, "15 workers in FSN1", "3 control planes", "Reboot 33 nodes", "About 36 min in all")
-	l.get(t, "/clusters/big/reboot?atOnce-other=20%25", http.StatusOK).assertText(t, "6 workers at a time", "Another number of workers")
+	l.get(t, "/clusters/big/reboot?atOnce-other=20%25", http.StatusOK).assertText(t, "6 workers at a time", "Custom max unavailable")
 }
 
 func TestAClickConfirmsOnlyWhatThePageShowed(t *testing.T) {
@@ -125,10 +125,10 @@ func TestAClickConfirmsOnlyWhatThePageShowed(t *testing.T) {
 	at := func(name, action string) string { return "/servers/" + l.serverNamed(t, name).ID + "/" + action }
 
 	reboot := at("control-plane-1", "reboot")
-	l.get(t, reboot+"?ask=now", http.StatusOK).assertText(t, "it cannot start", "tick “Accept that etcd loses its quorum” under “More”")
+	l.get(t, reboot+"?ask=now", http.StatusOK).assertText(t, "Prechecks failed", "select “Allow quorum loss” under “More”")
 	l.submit(t, l.get(t, reboot, http.StatusOK), reboot, oneValue("loseQuorum", "true"), http.StatusUnprocessableEntity).
-		assertText(t, "The Kubernetes API does not answer until the node is back", "Type control-plane-1 to continue")
-	l.submit(t, l.get(t, "/servers/control-plane-1", http.StatusOK), reboot, nil, http.StatusPreconditionFailed).assertText(t, "Accept that etcd loses its quorum")
+		assertText(t, "The Kubernetes API is unavailable until the node is back", "Type control-plane-1 to confirm")
+	l.submit(t, l.get(t, "/servers/control-plane-1", http.StatusOK), reboot, nil, http.StatusPreconditionFailed).assertText(t, "Allow quorum loss")
 	l.postNoRedirect(t, reboot, url.Values{"dry": {"true"}, "loseQuorum": {"true"}, "confirm": {"control-plane-1"}})
 	if options := l.startedOptions(t, verb.Reboot); options != nil {
 		t.Errorf("a reboot started with %v", options)
@@ -161,8 +161,8 @@ func TestAQuickClickDoesNotSkipAWarning(t *testing.T) {
 		fill       url.Values
 		want       []string
 	}{
-		{verb.Rollback, rollback, rollback, nil, []string{"worker-1: This manager has not upgraded it", "Take server worker-1 from Talos v1.13.9 back to the one before."}},
-		{verb.Apply, "/apply?server=worker-2", "/apply", oneValue("mode", verb.ApplyReboot), []string{"worker-2: It reboots for that"}},
+		{verb.Rollback, rollback, rollback, nil, []string{"worker-1: This manager has not upgraded it", "Roll back server worker-1 from Talos v1.13.9 to the previous version."}},
+		{verb.Apply, "/apply?server=worker-2", "/apply", oneValue("mode", verb.ApplyReboot), []string{"worker-2: This requires a reboot"}},
 	} {
 		p := l.submit(t, l.get(t, tc.page, http.StatusOK), tc.post, tc.fill, http.StatusConflict)
 		p.assertText(t, tc.want...)
@@ -201,7 +201,7 @@ func TestRemediesStartWithTheirAdvisedOptions(t *testing.T) {
 
 	force, _ := page.RemedyAction(t.Context(), condition.Remedy{Remedy: fleet.Command("server reboot", "a-3", "--hard")})
 	p := l.get(t, force.Href, http.StatusOK)
-	p.assertText(t, "Its provider resets it by force")
+	p.assertText(t, "The provider resets the server")
 	l.submit(t, p, "/servers/"+l.serverNamed(t, "a-3").ID+"/reboot", nil, http.StatusOK)
 	if options := l.startedOptions(t, verb.Reboot); options["hard"] != true {
 		t.Errorf("the reboot has the options %v", options)

@@ -31,23 +31,23 @@ func TestARunningClusterIsTakenOverByItsPages(t *testing.T) {
 	must(t, l.sim.CreateExternalCluster(t.Context(), simulator.ExternalCluster{TalosVersion: "v1.13.9", ControlPlaneConfig: files.ControlPlane, Talosconfig: files.Talosconfig, ControlPlanes: []*world.Machine{m}}))
 
 	p := l.upload(t, "/clusters", files.ControlPlane, url.Values{"form": {"cluster"}, "name": {"home"}}, http.StatusOK)
-	p.assertText(t, "Created home. Now take over its nodes", "What its machine config says", "Talos v1.13.9", "10.42.0.0/16", "somaxconn")
+	p.assertText(t, "Created home. Now adopt its nodes", "Machine config import", "Talos v1.13.9", "10.42.0.0/16", "somaxconn")
 	server := "/servers/" + l.serverNamed(t, "home-1").ID
 	home, role := "home", fleet.ControlPlane
 	_, err = l.app.Manager.Assign(t.Context(), "ada", "home-1", client.AssignmentChange{Cluster: &home, Role: new(string(role))})
 	must(t, err)
-	l.get(t, server, http.StatusOK).assertText(t, "Runs already", "Take over…")
-	l.get(t, "/install?server=home-1", http.StatusOK).assertText(t, "Left out: 1 server", "It runs as a node of its cluster already; take it over")
+	l.get(t, server, http.StatusOK).assertText(t, "Not adopted", "Adopt…")
+	l.get(t, "/install?server=home-1", http.StatusOK).assertText(t, "Skipped: 1 server", "It is already running in its cluster; adopt it instead")
 	c, err := l.store.Cluster(t.Context(), "home")
 	must(t, err)
-	l.get(t, "/clusters/"+c.ID, http.StatusOK).assertText(t, "Take over running nodes…")
+	l.get(t, "/clusters/"+c.ID, http.StatusOK).assertText(t, "Adopt nodes…")
 
 	at := "/clusters/" + c.ID + "/adopt"
 	b := l.openTab(t, webtest.Options{}, at)
-	b.ClickText("Find and take over its nodes")
-	b.WaitForText("Taken over: 1 node", "home-1", "v1.13.9")
+	b.ClickText("Find and adopt nodes")
+	b.WaitForText("Adopted 1 node", "home-1", "v1.13.9")
 	b.AssertNoErrors()
-	l.submit(t, l.get(t, at, http.StatusOK), at, nil, http.StatusOK).assertText(t, "None of 1 server runs as a node of this cluster")
+	l.submit(t, l.get(t, at, http.StatusOK), at, nil, http.StatusOK).assertText(t, "No nodes of this cluster found on 1 server")
 	if s := l.serverNamed(t, "home-1"); s.State != fleet.Configured && s.State != fleet.Ready {
 		t.Errorf("it is %s", s.State)
 	}
@@ -71,12 +71,12 @@ func TestAClusterIsTakenOverByItsTalosconfigOnAPage(t *testing.T) {
 
 	const at = "/clusters/adopt"
 	form := url.Values{"form": {"adopt"}, "name": {"home"}, "nodes": {m.IPv4.String()}, "do": {"try"}}
-	l.upload(t, at, files.Talosconfig, form, http.StatusOK).assertText(t, "Not taken over yet", "home-1", "This would be taken over", "somaxconn")
+	l.upload(t, at, files.Talosconfig, form, http.StatusOK).assertText(t, "Not adopted yet", "home-1", "Would be imported", "somaxconn")
 	if _, err := l.store.Cluster(t.Context(), "home"); fleet.KindOf(err) != fleet.NotFound {
 		t.Errorf("looking wrote it: %v", err)
 	}
 	form.Set("do", "adopt")
-	l.upload(t, at, files.Talosconfig, form, http.StatusOK).assertText(t, "Taken over: 1 node", "home-1", "somaxconn")
+	l.upload(t, at, files.Talosconfig, form, http.StatusOK).assertText(t, "Adopted 1 node", "home-1", "somaxconn")
 	if s := l.serverNamed(t, "home-1"); !s.IsNode() {
 		t.Errorf("it is %s", s.State)
 	}

@@ -39,7 +39,7 @@ func TestASecondPersonSaysYesOrSomebodyGoesOnAlone(t *testing.T) {
 	c := l.createProdCluster(t)
 	settings, setApproval := "/clusters/"+c.ID+"/settings", "/clusters/"+c.ID+"/approval"
 	p := l.submit(t, l.get(t, settings, 200), setApproval, url.Values{"required": {"true"}}, 200)
-	p.assertText(t, "Required.", "There is no alert channel")
+	p.assertText(t, "Required.", "No alert channel is configured")
 
 	messages := l.listenAsWebhook(t)
 	l.app.Reconciler.CheckInterval = time.Hour // so each message is sent at once, or not at all
@@ -73,17 +73,17 @@ func TestASecondPersonSaysYesOrSomebodyGoesOnAlone(t *testing.T) {
 	if err := l.app.Manager.DeleteCluster(rights.WithCaller(ctx, &rights.Caller{PersonID: anna.ID, Person: anna.Name, Rights: anna.Roles}), "anna", c.ID); err == nil {
 		t.Fatal("anna has deleted the cluster alone")
 	}
-	path := awaitMessage("anna needs a second person's yes for deleting cluster prod")
+	path := awaitMessage("anna needs approval for deleting cluster prod")
 	p = l.get(t, path, 200)
-	p.assertText(t, "Say yes as the second person")
-	l.submit(t, p, path+"/answer", url.Values{"answer": {"prod"}}, 200).assertText(t, "admin said yes to deleting cluster prod")
+	p.assertText(t, "Approve Reject")
+	l.submit(t, p, path+"/answer", url.Values{"answer": {"prod"}}, 200).assertText(t, "admin approved deleting cluster prod")
 
-	l.submit(t, l.get(t, settings, 200), setApproval, url.Values{"required": {"false"}}, http.StatusPreconditionFailed).assertText(t, "needs a second person's yes")
-	path = awaitMessage("admin needs a second person's yes")
+	l.submit(t, l.get(t, settings, 200), setApproval, url.Values{"required": {"false"}}, http.StatusPreconditionFailed).assertText(t, "requires approval")
+	path = awaitMessage("admin needs approval")
 	p = l.get(t, path, 200)
-	p.assertText(t, "Who can say yes on this page: anna.")
+	p.assertText(t, "Approvers: anna.")
 	l.submit(t, p, path+"/alone", url.Values{"reason": {"<b>Anna is asleep</b>"}}, 200).assertText(t, "repeat the change within")
-	awaitMessage("admin went on alone with switching off the approvals of cluster prod")
+	awaitMessage("admin used a break-glass override for disabling approvals for cluster prod")
 	l.get(t, "/", 200).assertText(t, "“<b>Anna is asleep</b>”")
 	l.submit(t, l.get(t, settings, 200), setApproval, url.Values{"required": {"false"}}, 200).assertText(t, "Not required.")
 }

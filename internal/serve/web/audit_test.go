@@ -37,7 +37,8 @@ func TestTheAuditLogIsSearchedAndExported(t *testing.T) {
 	}
 	l.get(t, "/audit", http.StatusOK).assertText(t, "Older")
 	l.get(t, "/audit?person=laptop&way=command&search=NVIDIA", http.StatusOK).assertText(t, "changed <b>gpu</b>", "approved by ben", "Failed")
-	l.get(t, "/audit?person=ben", http.StatusOK).assertText(t, "No entry matches")
+	l.get(t, "/audit?person=ben", http.StatusOK).assertText(t, "No matching entries")
+	l.get(t, "/audit?person=ben&way=page", http.StatusOK).assertText(t, "audit list --user ben --source page", "Console API CLI")
 	l.get(t, entry, http.StatusOK).assertText(t, "- gpu", "+ nvidia", "2001:db8:1234:5678::7")
 	l.get(t, "/audit/9999", http.StatusNotFound)
 

@@ -125,7 +125,7 @@ func TestTheKeyOfBackupsIsHandedOutOnce(t *testing.T) {
 	}
 	l.get(t, "/", http.StatusOK).assertText(t, "The backup key of prod was never saved")
 
-	l.submit(t, setup, l.at+"/backup", nil, http.StatusOK).assertText(t, "were set up already", "Save prod-backup.key")
+	l.submit(t, setup, l.at+"/backup", nil, http.StatusOK).assertText(t, "are already set up", "Save prod-backup.key")
 	secret := l.downloadKey(t, l.get(t, run.path, http.StatusOK))
 	if l.plan(t).Recipient != first.Recipient || strings.Contains(run.source, secret) {
 		t.Error("the second click replaced the key, or the page contains it")
@@ -133,8 +133,8 @@ func TestTheKeyOfBackupsIsHandedOutOnce(t *testing.T) {
 	id := strings.TrimPrefix(run.path, "/operations/")
 	must(t, l.store.AddBackup(t.Context(), fleet.Backup{ID: id, ClusterID: l.cluster.ID, At: time.Now(), Destination: first.Destination, Recipient: first.Recipient}))
 	l.updateOperation(t, id, workflow.Change{State: fleet.Succeeded, Finished: ptr(time.Now()), Release: true})
-	l.get(t, run.path, http.StatusOK).assertText(t, "Choose a bucket…", "Test a restore…")
-	l.get(t, l.at+"/backups", http.StatusOK).assertText(t, "prod-backup.key was downloaded", "saved on the manager’s own disk only")
+	l.get(t, run.path, http.StatusOK).assertText(t, "Choose a bucket…", "Test restore…")
+	l.get(t, l.at+"/backups", http.StatusOK).assertText(t, "prod-backup.key was downloaded", "stored only on the manager’s disk")
 	l.get(t, "/", http.StatusOK).assertNoText(t, "never saved")
 	l.submit(t, run, l.at+"/backup-key/file", nil, http.StatusNotFound).assertText(t, "does not have the key")
 	l.assertNotKept(t, secret)
@@ -153,7 +153,7 @@ func TestALostKeyOfBackupsIsReplaced(t *testing.T) {
 	run := l.submit(t, offer, l.at+"/backup-key", nil, http.StatusOK)
 	l.submit(t, offer, l.at+"/backup-key", nil, http.StatusConflict)
 	l.assertNotKept(t, l.downloadKey(t, run))
-	l.get(t, l.at+"/backups", http.StatusOK).assertText(t, "Opens only with an earlier key", "A backup is being made")
+	l.get(t, l.at+"/backups", http.StatusOK).assertText(t, "Requires a previous key", "Backup in progress")
 	l.get(t, "/", http.StatusOK).assertText(t, "prod has no backup for its new key")
 }
 
@@ -167,9 +167,9 @@ func TestErrorsInABackupPlanAppearAtTheirFields(t *testing.T) {
 		fill         url.Values
 		field, words string
 	}{
-		{url.Values{"folder": {"backups"}}, "folder", "whole path"},
-		{url.Values{"where": {"bucket"}, "to": {"storage.example.com"}, "secret": {secret[20:]}}, "to", "address of the bucket"},
-		{url.Values{"where": {"bucket"}, "to": {"https://storage.example.com/b"}, "key": {"id"}}, "secret", "needs its secret"},
+		{url.Values{"folder": {"backups"}}, "folder", "absolute path"},
+		{url.Values{"where": {"bucket"}, "to": {"storage.example.com"}, "secret": {secret[20:]}}, "to", "bucket URL"},
+		{url.Values{"where": {"bucket"}, "to": {"https://storage.example.com/b"}, "key": {"id"}}, "secret", "secret key is required"},
 		{url.Values{"recipient": {secret}}, "recipient", "the secret key"},
 	} {
 		assertErrorAt(t, l.submit(t, setup, l.at+"/backup", tc.fill, http.StatusUnprocessableEntity), "backup-"+tc.field, tc.words)
@@ -181,8 +181,8 @@ func TestErrorsInABackupPlanAppearAtTheirFields(t *testing.T) {
 		return l.submit(t, l.get(t, l.at+"/backup-plan", http.StatusOK), l.at+"/backup-plan", fill, want)
 	}
 	assertErrorAt(t, change(url.Values{"days": {"NaN"}}, http.StatusUnprocessableEntity), "backup-days", "number of days")
-	change(url.Values{"keep": {"30"}}, http.StatusOK).assertText(t, "A backup is made every 1 h", "Each stays for 14 d, and at most 30 stay")
-	change(url.Values{"every": {""}}, http.StatusOK).assertText(t, "A backup is made only on request")
+	change(url.Values{"keep": {"30"}}, http.StatusOK).assertText(t, "Backups run every 1 h", "Retention: 14 d, up to 30 backups")
+	change(url.Values{"every": {""}}, http.StatusOK).assertText(t, "Backups run on demand only")
 	storage, err := bucket.New()
 	must(t, err)
 	server := httptest.NewServer(storage)
@@ -193,18 +193,18 @@ func TestErrorsInABackupPlanAppearAtTheirFields(t *testing.T) {
 	if run := change(toBucket, http.StatusOK); !strings.HasPrefix(run.path, "/operations/") {
 		t.Errorf("a new place gets no backup: %s", run.path)
 	}
-	change(url.Values{"days": {"0,5"}}, http.StatusOK).assertText(t, "saved in "+server.URL, "stays for 12 h") // without the secret
+	change(url.Values{"days": {"0,5"}}, http.StatusOK).assertText(t, "stored in "+server.URL, "Retention: 12 h") // without the secret
 	if l.plan(t).Recipient != recipient {
 		t.Error("a change of the plan replaced its key")
 	}
-	change(url.Values{"where": {"nowhere"}}, http.StatusOK).assertText(t, "No backups are made")
+	change(url.Values{"where": {"nowhere"}}, http.StatusOK).assertText(t, "Backups are not set up")
 }
 
 func TestADismissedItemLeavesTheChecklist(t *testing.T) {
 	t.Parallel()
 	l := newBackupLab(t)
 	p := l.get(t, "/", http.StatusOK)
-	p.assertText(t, "prod has no backup", "There is no alert channel", "prod has one control plane")
+	p.assertText(t, "prod has no backup", "No alert channel is configured", "prod has one control plane")
 	dismiss := func(item fleet.Precaution, want int) *parsedPage {
 		return l.submit(t, p, l.at+"/checklist/dismiss", url.Values{"item": {string(item)}}, want)
 	}
@@ -212,7 +212,7 @@ func TestADismissedItemLeavesTheChecklist(t *testing.T) {
 	dismiss(fleet.PrecautionAlertChannel, http.StatusOK)
 	dismiss(fleet.PrecautionControlPlanes, http.StatusOK).assertNoText(t, "has one control plane", "no alert channel")
 	l.get(t, "/events", http.StatusOK).assertText(t, "is fine without three control planes")
-	dismiss(fleet.PrecautionBackup, http.StatusOK).assertNoText(t, "Before the first bad night")
+	dismiss(fleet.PrecautionBackup, http.StatusOK).assertNoText(t, "Production checklist")
 }
 
 func TestDismissingNeedsTheItemsPermissionAndCanBeUndone(t *testing.T) {
@@ -221,7 +221,7 @@ func TestDismissingNeedsTheItemsPermissionAndCanBeUndone(t *testing.T) {
 	address, backup := l.at+"/checklist/dismiss", url.Values{"item": {string(fleet.PrecautionBackup)}}
 	anna := l.loginAs(t, "anna", l.binding(t, administrator, "prod"))
 	p := anna.get(t, l.at, http.StatusOK)
-	p.assertText(t, "prod has no backup", "administrator with secrets.", "the role administrator everywhere.")
+	p.assertText(t, "prod has no backup", "administrator with secrets.", "the role administrator globally.")
 	if strings.Contains(p.source, "Dismiss: prod has no backup") {
 		t.Error("an administrator without secrets is offered to dismiss the backup")
 	}

@@ -20,14 +20,14 @@ func TestTheBadgeFollowsTheWorstState(t *testing.T) {
 	waitForBadge := func(text, mark, icon string) {
 		t.Helper()
 		b.WaitUntil(text, fmt.Sprintf(`document.getElementById("running").innerText.trim() === %q && document.title.startsWith(%q) &&
-			document.querySelector("link[rel=icon]").href.includes(%q)`, text, mark+"Accounts", icon))
+			document.querySelector("link[rel=icon]").href.includes(%q)`, text, mark+"Providers", icon))
 	}
 
-	waitForBadge("Nothing running", "", "icon.svg")
+	waitForBadge("No active operations", "", "icon.svg")
 	op := l.addOperation(t, fleet.Operation{Kind: "server.rescue", ServerID: others[1].ID}, workflow.Change{State: fleet.Running, Release: true})
 	waitForBadge("1 operation running", "↻ ", "icon-working.svg")
 	l.updateOperation(t, op.ID, workflow.Change{State: fleet.Asking, Question: chooseDiskQuestion(), Release: true})
-	waitForBadge("1 question", "! ", "icon-attention.svg")
+	waitForBadge("1 needs input", "! ", "icon-attention.svg")
 	l.markDown(t, c, nodes[1:]...)
 	waitForBadge("prod is down", "✕ ", "icon-broken.svg")
 	for _, v := range nodes[1:] {

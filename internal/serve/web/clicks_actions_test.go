@@ -18,17 +18,17 @@ func TestUpgradesAndRebootsTakeTwoClicks(t *testing.T) {
 	b := l.openTab(t, webtest.Options{}, "/")
 
 	b.Navigate("/clusters/prod/upgrade")
-	b.WaitForText("nothing is in the way", "Talos v1.13.9 becomes v1.14.1", "Upgrade 4 nodes")
+	b.WaitForText("Prechecks passed", "Talos v1.13.9 is upgraded to v1.14.1", "Upgrade 4 nodes")
 	saveScreenshots(b, "action-upgrade")
 	b.Click("#tick-" + l.serverNamed(t, "worker-1").ID)
-	b.WaitForText("Left out: it is not ticked", "Upgrade 3 nodes")
+	b.WaitForText("Skipped: not selected", "Upgrade 3 nodes")
 
 	for _, job := range []struct {
 		verb               verb.Verb
 		link, read, button string
 	}{
-		{verb.Kubernetes, `main a[href*="/kubernetes?"]`, "Checked just now", "Upgrade Kubernetes of prod"},
-		{verb.UpgradeCluster, `main a[href*="/upgrade?"]`, "Checked just now", "Upgrade 4 nodes"},
+		{verb.Kubernetes, `main a[href*="/kubernetes?"]`, "Prechecks", "Upgrade Kubernetes of prod"},
+		{verb.UpgradeCluster, `main a[href*="/upgrade?"]`, "Prechecks", "Upgrade 4 nodes"},
 		{verb.Reboot, `a.square[title^="worker-1"]`, "Reboot worker-1", "Reboot worker-1"},
 	} {
 		b.Navigate("/")
@@ -52,18 +52,18 @@ func clickThroughFirewall(t *testing.T, l *lab, b *webtest.Tab) {
 	t.Helper()
 	b.Emulate(webtest.Options{Phone: true})
 	b.Navigate(l.showFaultyCheck(t, l.nodes.ClusterRecord(t)))
-	b.WaitForText("1 fault", "Change the cluster…", "Set the firewall…", "disagrees with the rules", "1400 bytes", "1350 between pods", "derived")
+	b.WaitForText("1 problem", "Edit cluster…", "Configure firewall…", "does not match the rules", "1400 bytes", "1350 between pods", "derived")
 	assertFitsScreen(b, t, true)
 	b.CheckAccessibility()
 
-	b.ClickText("Switch on…")
+	b.ClickText("Enable…")
 	b.Click(`input[value^="web:"]`)
-	b.ClickText("Show what changes")
-	b.WaitForText("tcp 80,443", "SSH and all else")
+	b.ClickText("Preview changes")
+	b.WaitForText("tcp 80,443", "SSH and other ports")
 	assertFitsScreen(b, t, true)
 	b.CheckAccessibility()
-	b.ClickText("Switch on the firewall")
-	b.WaitForText("Update the firewall of prod")
+	b.ClickText("Enable firewall")
+	b.WaitForText("Update firewall of prod")
 	l.assertFirewall(t, "prod", fleet.FirewallSettings{On: true, Ports: []string{"web: tcp 80,443"}})
 }
 
@@ -79,13 +79,13 @@ func clickThroughOrder(t *testing.T, l *lab, b *webtest.Tab) {
 	}
 	b.Navigate("/clusters/prod/workers")
 	b.Click(`input[value="cpx32"]`)
-	b.ClickText("Show what changes")
-	look("group-preview", "Keep 3 workers for up to 107.97")
+	b.ClickText("Preview changes")
+	look("group-preview", "Run 3 workers for up to 107.97")
 
 	b.Navigate("/servers/create?cluster=prod")
 	b.Click(`input[value="cpx32"]`)
-	b.ClickText("Show the price")
+	b.ClickText("Review cost")
 	look("order-preview", "prod-worker-1")
-	b.ClickText("Order 1 server for 35.99 EUR a month")
+	b.ClickText("Order 1 server for 35.99 EUR per month")
 	look("order-run", "Create servers", "Ordering cpx32 in fsn1")
 }

@@ -16,13 +16,13 @@ func TestANodeIsSwitchedOnInOneClick(t *testing.T) {
 	c, nodes := l.addRunningCluster(t, robot, "prod", 3, 2)
 	off := nodes[4]
 	b := l.openTab(t, webtest.Options{Phone: true}, "/")
-	b.WaitForText("All is well")
+	b.WaitForText("All clusters are healthy")
 
 	l.markOff(t, c, off)
-	b.WaitForText("prod needs you", off.Name+" has been off since")
+	b.WaitForText("prod needs attention", off.Name+" has been powered off since")
 	b.WaitUntil("the button is above the bottom bar", `scrollY === 0 &&
 		document.querySelector(".cause-do button").getBoundingClientRect().bottom < document.querySelector(".rail").getBoundingClientRect().top`)
-	b.ClickText("Switch it on")
+	b.ClickText("Power it on")
 	b.WaitUntil("the page of the run is open", `location.pathname.startsWith("/operations/")`)
 
 	ops := l.operationsOf(t, off.Name)
@@ -36,6 +36,6 @@ func TestANodeIsSwitchedOnInOneClick(t *testing.T) {
 	b.Navigate("/")
 	b.WaitForText("prod is recovering")
 	saveScreenshots(b, "overview-starting")
-	b.ClickText("Watch")
-	b.WaitUntil("Watch leads to the run", `location.pathname === "/operations/`+ops[0].ID+`"`)
+	b.ClickText("View")
+	b.WaitUntil("View leads to the run", `location.pathname === "/operations/`+ops[0].ID+`"`)
 }

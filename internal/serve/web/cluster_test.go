@@ -53,7 +53,7 @@ func TestHundredsOfNodesAreBarsBySite(t *testing.T) {
 		must(t, l.store.SetState(t.Context(), n.ID, fleet.Ready, fleet.Unhealthy))
 	}
 	p := l.get(t, "/clusters/prod", http.StatusOK)
-	p.assertText(t, "FSN1, 201 nodes", "Degraded", "391 Ready", "10 Not Ready", "And 2 more", "All 401 in the table of servers")
+	p.assertText(t, "FSN1, 201 nodes", "Degraded", "391 Ready", "10 Not Ready", "And 2 more", "View all 401 servers")
 	if strings.Contains(p.source, nodes[400].ID) {
 		t.Error("a healthy node has a square or a line")
 	}
@@ -87,22 +87,22 @@ func TestTheHeaderOffersUpgradesThatFit(t *testing.T) {
 		text                      string
 	}{
 		{"Talos goes first", "v1.13.9", "v1.36.3", "/upgrade?talos=" + newest, "v1.37 needs Talos v1.14"},
-		{"Kubernetes advances by one minor", newest, "v1.35.0", "/kubernetes?to=v1.36.3", "v1.36.3 is out: Upgrade…"},
+		{"Kubernetes advances by one minor", newest, "v1.35.0", "/kubernetes?to=v1.36.3", "Upgrade to v1.36.3…"},
 		{"all is current", newest, machineconfig.DefaultKubernetes(), "", newest},
 	} {
 		cluster, err := l.store.CreateCluster(t.Context(), fleet.Cluster{Name: fmt.Sprint("c", i), Endpoint: "https://api.example.com:6443", TalosVersion: c.talos, KubernetesVersion: c.kubernetes, Secrets: []byte("cluster: {}")})
 		must(t, err)
 		at := "/clusters/" + cluster.ID
-		l.get(t, at, http.StatusOK).assertNoText(t, "is out")
+		l.get(t, at, http.StatusOK).assertNoText(t, "Upgrade to v")
 		must(t, l.store.MarkBootstrapped(t.Context(), cluster.ID, time.Now()))
 		p := l.get(t, at, http.StatusOK)
-		if p.assertText(t, c.text); !strings.Contains(p.source, at+c.offer+`"`) || strings.Contains(p.text(), "is out") != (c.offer != "") {
+		if p.assertText(t, c.text); !strings.Contains(p.source, at+c.offer+`"`) || strings.Contains(p.text(), "Upgrade to v") != (c.offer != "") {
 			t.Errorf("%s: the header is %q", c.reason, textOf(p.byID("cluster-head")))
 		}
 
 		upgrade := l.addOperation(t, fleet.Operation{Kind: verb.UpgradeCluster.Kind, ClusterID: cluster.ID}, workflow.Change{State: fleet.Running, Release: true})
 		p = l.get(t, at, http.StatusOK)
-		if p.assertNoText(t, "is out"); !strings.Contains(p.source, `/operations/`+upgrade.ID+`">Open<`) {
+		if p.assertNoText(t, "Upgrade to v"); !strings.Contains(p.source, `/operations/`+upgrade.ID+`">Open<`) {
 			t.Errorf("%s: the header does not lead to the running upgrade", c.reason)
 		}
 	}
@@ -122,7 +122,7 @@ func TestTheHistoryHasOperationsChangesAndFaultsWithoutRoutine(t *testing.T) {
 
 	history := textOf(l.get(t, "/clusters/big/history", http.StatusOK).byID("cluster-history"))
 	for words, want := range map[string]bool{
-		"Upgrade Talos of big Done": true, "Reboot big-5": true, "Created big at": true, "etcd: 2 of 3 members run Not over": true, "Over after": true,
+		"Upgrade Talos of big Done": true, "Reboot big-5": true, "Created big at": true, "etcd: 2 of 3 members run Ongoing": true, "Resolved after": true,
 		"Talos of big-5": false, "Reboot of big-5": false, "handed": false,
 	} {
 		if strings.Contains(history, words) != want {
@@ -137,8 +137,8 @@ func TestNodesAreQueriedOnRequestOnly(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.addBigCluster(t)
-	l.get(t, "/clusters/big", http.StatusOK).assertNoText(t, "Answers of the nodes")
-	l.get(t, "/clusters/big?ask=now", http.StatusOK).assertText(t, "0 of 18 nodes answered, and the Kubernetes API did not", "No answer", "connection refused")
+	l.get(t, "/clusters/big", http.StatusOK).assertNoText(t, "Node status")
+	l.get(t, "/clusters/big?ask=now", http.StatusOK).assertText(t, "0 of 18 nodes responded, but the Kubernetes API did not", "Unreachable", "connection refused")
 }
 
 func TestAClustersRecordIsChangedAfterAPreview(t *testing.T) {
@@ -148,13 +148,13 @@ func TestAClustersRecordIsChangedAfterAPreview(t *testing.T) {
 	must(t, err)
 	at := "/clusters/" + c.ID
 	p := l.get(t, at+"/settings?plan=yes&network=10.0.0.1%2F16", http.StatusOK)
-	p.assertText(t, "What it would change", `private network "10.0.0.1/16"`, "Write it as 10.0.0.0/16")
+	p.assertText(t, "Preview", `private network "10.0.0.1/16"`, "Write it as 10.0.0.0/16")
 
 	if got := defaultFormValues(p.form(t, at+"/change")).Get("network"); got != "10.0.0.1/16" {
 		t.Errorf("what was asked about is gone from the form: %q", got)
 	}
 	p = l.submit(t, l.get(t, at+"/settings", http.StatusOK), at+"/change", url.Values{"network": {"10.0.0.0/16"}, "mtu": {"many"}}, http.StatusUnprocessableEntity)
-	p.assertText(t, `MTU: "many" is no number`)
+	p.assertText(t, `MTU: "many" is not a number`)
 	l.submit(t, p, at+"/change", url.Values{"mtu": {"1400"}}, http.StatusOK).assertText(t, "Saved prod")
 
 	older := "v1.13.0"
@@ -172,7 +172,7 @@ func TestAClustersRecordIsChangedAfterAPreview(t *testing.T) {
 		t.Errorf("recorded is %s %d %s, %v", now.PrivateNetwork, now.PrivateMTU, now.TalosVersion, err)
 	}
 	must(t, l.store.MarkBootstrapped(t.Context(), c.ID, time.Now()))
-	saveVersions("v1.14.1", http.StatusOK).assertText(t, "Running nodes keep their versions", older+", v1.14.1 wanted")
+	saveVersions("v1.14.1", http.StatusOK).assertText(t, "Running nodes keep theirs", older+", v1.14.1 wanted")
 }
 
 func TestTheUpgradePageChecksThePatches(t *testing.T) {
@@ -192,8 +192,8 @@ func TestSettingsListDraftsGatesAndTheVSwitch(t *testing.T) {
 	p = l.submit(t, p, at+"/gates", oneValue("name", "etcd"), http.StatusOK)
 	shop := url.Values{"form": {"website"}, "name": {"shop"}, "url": {"https://shop.example.com"}, "within": {"2h"}}
 	r, err := l.browser.PostForm(l.server.URL+at+"/gates", shop)
-	l.readPage(t, r, err, http.StatusOK).assertText(t, "Timeout", "You are asked after 2")
-	l.submit(t, p, at+"/gates/etcd/remove", nil, http.StatusOK).assertText(t, "Roll-outs do not wait for etcd any more")
+	l.readPage(t, r, err, http.StatusOK).assertText(t, "Timeout", "Times out after 2")
+	l.submit(t, p, at+"/gates/etcd/remove", nil, http.StatusOK).assertText(t, "Removed gate etcd")
 }
 
 // The form shows windows as days and times, and saves them again without a change in meaning.
@@ -218,14 +218,14 @@ func TestPolicyWindowsSurviveTheForm(t *testing.T) {
 
 	_, err := l.app.Manager.SetPolicy(t.Context(), "ada", c.ID, client.Policy{Apply: true, Windows: []string{"Sat 02:00-06:00"}})
 	must(t, err)
-	l.submit(t, l.get(t, at+"/settings", http.StatusOK), at+"/policy", nil, http.StatusOK).assertText(t, "Saved settings, no upgrades, Saturdays 02:00–06:00")
+	l.submit(t, l.get(t, at+"/settings", http.StatusOK), at+"/policy", nil, http.StatusOK).assertText(t, "Config changes, no upgrades, Saturdays 02:00–06:00")
 }
 
 func TestActionsThatAreNotPossibleSayWhy(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	at := "/clusters/" + l.addBigCluster(t).ID
-	for action, reason := range map[string]string{"/delete": "big still has 19 servers", "/bootstrap": "started already"} {
+	for action, reason := range map[string]string{"/delete": "big still has 19 servers", "/bootstrap": "already bootstrapped"} {
 		p := l.get(t, at+action, http.StatusOK)
 		if p.assertText(t, reason); p.hasForm(at + action) {
 			t.Errorf("%s has its form", action)
@@ -244,11 +244,11 @@ func TestSecretsAreImportedByForms(t *testing.T) {
 	at := "/clusters/" + c.ID + "/secrets"
 	p := l.get(t, "/clusters/prod/access", http.StatusOK)
 	p = l.submit(t, p, at, url.Values{"secrets": {string(bundle)}, "confirm": {"another"}}, http.StatusUnprocessableEntity)
-	if p.assertText(t, "its name was not typed"); strings.Contains(p.source, "BEGIN") || strings.Contains(p.source, "bootstraptoken") {
+	if p.assertText(t, "confirmation required"); strings.Contains(p.source, "BEGIN") || strings.Contains(p.source, "bootstraptoken") {
 		t.Error("the secrets are written into the page")
 	}
 
-	l.submit(t, p, at, url.Values{"confirm": {"prod"}}, http.StatusUnprocessableEntity).assertText(t, "No secrets were given")
+	l.submit(t, p, at, url.Values{"confirm": {"prod"}}, http.StatusUnprocessableEntity).assertText(t, "No secrets were provided")
 	p = l.upload(t, at, bundle, url.Values{"form": {"secrets"}, "confirm": {"prod"}}, http.StatusOK)
 	p.assertText(t, "Replaced the secrets of prod")
 	if now, err := l.store.Cluster(t.Context(), c.ID); err != nil || !bytes.Equal(now.Secrets, bundle) {
@@ -293,7 +293,7 @@ func TestGrantedAccessIsListed(t *testing.T) {
 	big := l.addBigCluster(t)
 	at := "/clusters/" + big.ID
 	p := l.get(t, at+"/access", http.StatusOK)
-	p.assertText(t, "os:admin", "a year from its download", "127.0.0.10", "None was downloaded yet")
+	p.assertText(t, "os:admin", "one year from download", "127.0.0.10", "None downloaded yet")
 	r, err := l.browser.PostForm(l.server.URL+at+"/talosconfig", nil)
 	must(t, err)
 	r.Body.Close()
@@ -304,7 +304,7 @@ func TestGrantedAccessIsListed(t *testing.T) {
 	must(t, err)
 	r.Body.Close()
 	p = l.get(t, at+"/access", http.StatusOK)
-	p.assertText(t, "admin: talos, os:admin, until", "the dashboard: talos, os:reader, ends on", "Downloaded by admin")
+	p.assertText(t, "admin: Talos, os:admin, until", "the dashboard: Talos, os:reader, expires on", "Downloaded by admin")
 	r, err = l.browser.PostForm(l.server.URL+at+"/talosconfig", url.Values{"form": {"talosconfig"}, "days": {"soon"}})
 	l.readPage(t, r, err, http.StatusUnprocessableEntity).assertText(t, "is not a number of days")
 	events, err := l.store.Events(t.Context(), store.EventFilter{Verb: "cluster.talosconfig"})
@@ -338,13 +338,13 @@ func TestTheAccessPageHandsOutKubeconfigsAndListsWhatStaysOpen(t *testing.T) {
 		t.Errorf("it bound %+v for:\n%s", bound, text)
 	}
 	r, err := l.browser.PostForm(l.server.URL+at+"/kubeconfig", url.Values{"form": {"kubeconfig"}, "user": {"anna"}, "rights": {"edit"}})
-	l.readPage(t, r, err, http.StatusUnprocessableEntity).assertText(t, "need a namespace")
+	l.readPage(t, r, err, http.StatusUnprocessableEntity).assertText(t, "requires a namespace")
 
 	bob, err := l.store.CreatePerson(t.Context(), store.Person{Name: "bob", Roles: rights.All()})
 	must(t, err)
 	p := l.get(t, "/people/bob", http.StatusOK)
-	p.assertText(t, "big Is administrator with secrets")
-	l.submit(t, p, "/people/bob/remove", url.Values{"confirm": {bob.Name}}, http.StatusOK).assertText(t, "big May still have the keys Was administrator with secrets until", "Renew the certificates of big")
+	p.assertText(t, "big Currently administrator with secrets")
+	l.submit(t, p, "/people/bob/remove", url.Values{"confirm": {bob.Name}}, http.StatusOK).assertText(t, "big May still have the keys Was administrator with secrets until", "Rotate the CA of big")
 	l.get(t, at+"/access", http.StatusOK).assertText(t, "bob May still have the keys Was administrator with secrets until", "talos-manager:edit:shop", "service account tokens", "Renew")
 }
 
@@ -354,7 +354,7 @@ func TestBudgetsAreShownWithWhatIsLeft(t *testing.T) {
 	l.addBigCluster(t)
 	l.drainBudgets(t)
 	p := l.get(t, "/accounts", http.StatusOK)
-	p.assertText(t, "Restarts", "6 of 50 left", "Running short", "0 of 10 left", "Used up", "All back in 39 min", "188")
+	p.assertText(t, "Restarts", "6 of 50 left", "Low", "0 of 10 left", "Exhausted", "Refills in 39 min", "188")
 	rows, err := csv.NewReader(strings.NewReader(l.get(t, "/accounts?export=csv", http.StatusOK).source)).ReadAll()
 	if err != nil || len(rows) < 8 {
 		t.Errorf("%d rows are exported, %v", len(rows), err)
@@ -376,7 +376,7 @@ func TestCredentialsAreRotatedByAForm(t *testing.T) {
 		t.Error("the password is written into the page")
 	}
 	p = l.submit(t, p, at, url.Values{"password": {robotPassword}}, http.StatusOK)
-	p.assertText(t, "robot has its new credentials")
+	p.assertText(t, "robot uses the new credentials")
 }
 
 // Removing a dead etcd member requires its name, and a quorum of the other members.
@@ -393,7 +393,7 @@ func TestRemovingADeadEtcdMemberNeedsItsNameAndQuorum(t *testing.T) {
 	p = l.submit(t, p, action, url.Values{"confirm": {"gone"}}, http.StatusUnprocessableEntity)
 	p.assertText(t, "gone-1")
 	p = l.submit(t, p, action, url.Values{"confirm": {"gone-1"}}, http.StatusPreconditionFailed)
-	p.assertText(t, "without a quorum, etcd cannot change its members")
+	p.assertText(t, "etcd cannot change its members without quorum")
 }
 
 // recordedBinding stands in for a cluster that does not run.

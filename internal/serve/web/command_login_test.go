@@ -66,8 +66,8 @@ func TestTheCommandLineLogsInThroughTheBrowser(t *testing.T) {
 	tab.Navigate(link)
 	tab.Type("#password", password)
 	tab.SendKeys("\r")
-	tab.WaitForText("asks to act as admin")
-	tab.ClickText("Log in the command line")
+	tab.WaitForText("requests access as admin")
+	tab.ClickText("Authorize CLI")
 	tab.WaitForText("You can close this tab")
 	tab.IgnoreErrors("a request to http://127.0.0.1:", "status of 400") // the browser asks the command for an icon
 	if code := <-exit; code != 0 {

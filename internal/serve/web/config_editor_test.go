@@ -77,7 +77,7 @@ func TestTheEditorCompletesFieldsValuesAndVariables(t *testing.T) {
 		t.Errorf("explained as %+v", got.About)
 	}
 	r, err := l.browser.PostForm(l.server.URL+at+"/complete", place("a", "7", "1"))
-	l.readPage(t, r, err, http.StatusUnprocessableEntity).assertText(t, "the text has no such place")
+	l.readPage(t, r, err, http.StatusUnprocessableEntity).assertText(t, "no such position in the text")
 }
 
 // Typed text gets the same checks as a save, on every server, with the location and a suggested fix.
@@ -126,14 +126,14 @@ func TestAPatchIsWrittenWithoutJavaScript(t *testing.T) {
 	b.SendKeys("sysctls")
 	b.Click("#patch-text")
 	b.SendKeys("machine:\r  sysctls: [1]\r")
-	b.ClickText("Show what changes")
+	b.ClickText("Preview changes")
 	b.WaitForText("would break all 3 servers that use it", "line 2")
 	b.WaitUntil("what was typed is kept", `document.querySelector("#patch-text").value.includes("sysctls: [1]")`)
 	b.Click("#patch-text")
 	webtest.Eval[bool](b, `(document.querySelector("#patch-text").select(), true)`)
 	b.SendKeys("machine:\r  sysctls:\r    vm.max_map_count: '262144'\r")
-	b.ClickText("Show what changes")
-	b.WaitForText("The machine configs of 3 servers change", "vm.max_map_count")
+	b.ClickText("Preview changes")
+	b.WaitForText("This changes the machine config of 3 servers", "vm.max_map_count")
 	b.ClickText("Save for 3 servers")
 	b.WaitForText("Saved: Add patch sysctls")
 }

@@ -17,9 +17,9 @@ func TestAPatchForAnotherTalosIsSavedByAButton(t *testing.T) {
 	at := "/configs/" + f.config.ID
 	other := url.Values{"name": {"swap"}, "text": {"apiVersion: v1alpha1\nkind: SysctlConfig\nparams:\n  vm.swappiness: \"1\"\n"}}
 	p := l.submit(t, l.get(t, at+"/edit", http.StatusOK), at+"/plan", other, http.StatusUnprocessableEntity)
-	p.assertText(t, "would break all 3 servers that use it", "wants another form of it", "Save it in the form that Talos wants")
+	p.assertText(t, "would break all 3 servers that use it", "requires a different, equivalent form", "Migrate and save")
 	p = l.submit(t, p, at+"/plan", url.Values{"modernise": {"true"}}, http.StatusOK)
-	p.assertText(t, "The machine configs of 3 servers change", "machine.sysctls")
+	p.assertText(t, "This changes the machine config of 3 servers", "machine.sysctls")
 	l.submit(t, p, at+"/save", nil, http.StatusOK).assertText(t, "Saved: Add patch swap")
 	if c, _, err := l.app.Manager.Revision(t.Context(), f.layer(), patches.RevisionCurrent); err != nil || !strings.Contains(c.PatchText("swap"), "sysctls:") {
 		t.Errorf("saved as %q, %v", c.PatchText("swap"), err)

@@ -19,8 +19,8 @@ func TestAServerThatAsksForAConfigSaysSo(t *testing.T) {
 	r.RemoteAddr = "203.0.113.9:40000"
 	l.app.Handler.ServeHTTP(httptest.NewRecorder(), r)
 
-	waitForEvent(t, events, "patch", "db-1 asks for a machine config")
+	waitForEvent(t, events, "patch", "db-1 is requesting a machine config")
 	for _, path := range []string{"/servers/db-1", "/events"} {
-		l.get(t, path, http.StatusOK).assertText(t, "asks for a machine config", "server install db-1")
+		l.get(t, path, http.StatusOK).assertText(t, "is requesting a machine config", "server install db-1")
 	}
 }

@@ -24,20 +24,20 @@ func TestAPatchIsSavedAfterAPreview(t *testing.T) {
 	at := "/configs/" + f.config.ID
 	l.get(t, at, http.StatusOK).assertText(t, "No patches yet", "Used by 3 servers of fabric")
 	p := l.submit(t, l.get(t, at+"/edit", http.StatusOK), at+"/plan", url.Values{"name": {"sysctls"}, "text": {strings.ReplaceAll(sysctls, "\n", "\r\n")}, "why": {"elasticsearch"}}, http.StatusOK)
-	p.assertText(t, "Nothing is saved yet", "The machine configs of 3 servers change; no node will reboot", "fabric-cp-1", "fabric-worker-1", "fabric-worker-2", "vm.max_map_count")
+	p.assertText(t, "Nothing is saved yet", "This changes the machine config of 3 servers; no node will reboot", "fabric-cp-1", "fabric-worker-1", "fabric-worker-2", "vm.max_map_count")
 	l.get(t, at, http.StatusOK).assertText(t, "No patches yet")
 	look := l.submitForm(t, p, "preview-form", at+"/plan", url.Values{"server": {f.servers[1].ID}})
 	look.assertText(t, "The config that fabric-worker-1 would get", `config fabric-base, patch "sysctls"`)
 	values := defaultFormValues(p.byID("preview-form"))
 	values.Set("server", f.servers[1].ID)
 	r, err := l.browser.PostForm(l.server.URL+at+"/try", values) // no Talos runs there
-	l.readPage(t, r, err, http.StatusPreconditionFailed).assertText(t, "Talos on fabric-worker-1 does not say what it runs")
+	l.readPage(t, r, err, http.StatusPreconditionFailed).assertText(t, "Cannot read the running config of fabric-worker-1")
 	p = l.submit(t, p, at+"/save", nil, http.StatusOK)
 	p.assertText(t, "Saved: Add patch sysctls", "sysctls", "all servers")
 	if c, _, err := l.app.Manager.Revision(t.Context(), f.layer(), patches.RevisionCurrent); err != nil || c.PatchText("sysctls") != sysctls {
 		t.Errorf("saved as %q, %v", c.PatchText("sysctls"), err)
 	}
-	l.get(t, at+"/history", http.StatusOK).assertText(t, "elasticsearch", "In use", "admin")
+	l.get(t, at+"/history", http.StatusOK).assertText(t, "elasticsearch", "Published", "admin")
 	l.get(t, at+"/blame", http.StatusOK).assertText(t, "vm.max_map_count", "elasticsearch")
 	l.get(t, at+"/preview", http.StatusOK).assertText(t, "talos-manager: hostname", `config fabric-base, patch "sysctls"`)
 }
@@ -73,12 +73,12 @@ func TestAnEditThatWouldBreakServersIsRefusedWithItsLine(t *testing.T) {
 		t.Errorf("what was typed is gone: %q", text)
 	}
 	p = l.submitForm(t, p, "patch-form", at+"/draft", nil)
-	p.assertText(t, "Saved as a draft", "There is a draft", "No patches yet")
+	p.assertText(t, "Saved as a draft", "Unpublished draft", "No patches yet")
 	p = l.submit(t, p, at+"/plan", nil, http.StatusUnprocessableEntity)
 	p.assertText(t, "line 5, column 14")
 	p = l.submit(t, p, at+"/discard", nil, http.StatusOK)
 	p.assertText(t, "Deleted the draft")
-	p.assertNoText(t, "There is a draft")
+	p.assertNoText(t, "Unpublished draft")
 }
 
 // A change can break a patch in another layer. The error then links to that patch and line.
@@ -143,10 +143,10 @@ func TestAPlanIsComparedWithWhatNodesRun(t *testing.T) {
 	}
 	must(t, l.store.SetState(t.Context(), f.servers[1].ID, fleet.Known, fleet.Ready))
 	plan = l.submit(t, l.get(t, at+"/edit?patch=sysctls", http.StatusOK), at+"/plan", change, http.StatusOK)
-	plan.assertText(t, "Ask 1 node what they run")
-	plan.assertNoText(t, "told what they run")
+	plan.assertText(t, "Compare with 1 node")
+	plan.assertNoText(t, "node responded")
 	asked := l.submitForm(t, plan, "running-form", at+"/plan", nil)
-	asked.assertText(t, "0 of 1 node answered", "Not asked what they run: fabric-worker-1", "300000", "Nothing is saved yet")
+	asked.assertText(t, "0 of 1 node responded", "Running config unavailable: fabric-worker-1", "300000", "Nothing is saved yet")
 	l.submitForm(t, asked, "plan-form", at+"/save", nil).assertText(t, "Saved: Change patch sysctls")
 }
 
@@ -164,7 +164,7 @@ func TestSecretsOfPatchesStayHiddenUnlessAskedFor(t *testing.T) {
 	for _, path := range []string{at, at + "/preview", at + "/blame", at + "/history"} {
 		l.get(t, path, http.StatusOK).assertNoText(t, "s3cr3t-of-mirror")
 	}
-	l.submit(t, p, at+"/plan", url.Values{"text": {rawText(p.byID("patch-text")) + "    MORE: x\n"}}, http.StatusUnprocessableEntity).assertText(t, "a secret was taken out here")
+	l.submit(t, p, at+"/plan", url.Values{"text": {rawText(p.byID("patch-text")) + "    MORE: x\n"}}, http.StatusUnprocessableEntity).assertText(t, "a secret was redacted here")
 	plan := l.submit(t, p, at+"/plan", url.Values{"name": {"environment"}, "role": {"worker"}}, http.StatusOK)
 	plan.assertNoText(t, "s3cr3t-of-mirror")
 	l.submit(t, plan, at+"/save", nil, http.StatusOK)
@@ -174,7 +174,7 @@ func TestSecretsOfPatchesStayHiddenUnlessAskedFor(t *testing.T) {
 	}
 
 	p = l.submit(t, l.get(t, at+"/edit?patch=environment", http.StatusOK), at+"/secrets", nil, http.StatusOK)
-	p.assertText(t, "s3cr3t-of-mirror", "You see the patch with its secrets")
+	p.assertText(t, "s3cr3t-of-mirror", "Secrets are shown")
 	events, err := l.store.Events(t.Context(), store.EventFilter{Verb: "config.patches.secrets", Subject: "config", TargetID: f.config.ID, Limit: 9})
 	if err != nil || len(events) != 1 {
 		t.Errorf("events %v, %v", events, err)
@@ -194,7 +194,7 @@ func TestPatchesAreMovedSwitchedAndRemoved(t *testing.T) {
 	}{
 		{"move", "two", "0", "a.b", []string{"two", "one"}},
 		{"switch", "one", "off", "a.b", []string{"two", "one"}},
-		{"remove", "one", "", "The machine config of no server changes", []string{"two"}},
+		{"remove", "one", "", "No machine config changes", []string{"two"}},
 	} {
 		values := url.Values{"do": {step.do}, "patch": {step.patch}, "value": {step.value}, "base": {l.currentRevision(t, f)}}
 		r, err := l.browser.PostForm(l.server.URL+at+"/plan", values)
@@ -213,8 +213,8 @@ func TestPatchesAreMovedSwitchedAndRemoved(t *testing.T) {
 	}
 
 	p := l.submit(t, l.get(t, at+"/history", http.StatusOK), at+"/plan", nil, http.StatusOK)
-	l.submit(t, p, at+"/save", url.Values{"why": {"it was needed"}}, http.StatusOK).assertText(t, "Saved: Go back to revision", "one")
-	l.get(t, at+"/history", http.StatusOK).assertText(t, "Went back", "it was needed")
+	l.submit(t, p, at+"/save", url.Values{"why": {"it was needed"}}, http.StatusOK).assertText(t, "Saved: Revert to revision", "one")
+	l.get(t, at+"/history", http.StatusOK).assertText(t, "Reverted", "it was needed")
 }
 
 func (l *lab) currentRevision(t testing.TB, f configFixture) string {
@@ -234,7 +234,7 @@ func TestAConflictingEditIsRefused(t *testing.T) {
 	plan := l.submit(t, l.get(t, at+"/edit?patch=sysctls", http.StatusOK), at+"/plan", url.Values{"text": {strings.ReplaceAll(sysctls, "262144", "300000")}}, http.StatusOK)
 	l.addPatch(t, f, fleet.Patch{Name: "other", Text: "machine: {sysctls: {a.b: \"1\"}}\n"}, patches.SaveOptions{})
 	p := l.submit(t, plan, at+"/save", nil, http.StatusConflict)
-	p.assertText(t, "changed by somebody else meanwhile")
+	p.assertText(t, "modified concurrently")
 	if !strings.Contains(textOf(p.byID("patch-text")), "300000") {
 		t.Error("what was typed is gone")
 	}
@@ -298,7 +298,7 @@ func TestConfigsAreCreatedRenamedAndForgotten(t *testing.T) {
 	l.submit(t, p, at+"/save", nil, http.StatusOK).assertText(t, "Saved: Change the settings")
 	p = l.submit(t, l.get(t, at+"/settings", http.StatusOK), at+"/rename", url.Values{"name": {"common"}}, http.StatusOK)
 	p.assertText(t, "Renamed to common")
-	l.submit(t, p, at+"/delete", url.Values{"confirm": {"base"}}, http.StatusUnprocessableEntity).assertText(t, "type common into the field")
+	l.submit(t, p, at+"/delete", url.Values{"confirm": {"base"}}, http.StatusUnprocessableEntity).assertText(t, "type common to confirm")
 	l.submit(t, p, at+"/delete", url.Values{"confirm": {"common"}}, http.StatusOK).assertText(t, "Deleted config common")
 }
 

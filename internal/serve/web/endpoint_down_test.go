@@ -23,6 +23,6 @@ func TestAnEndpointOnOneControlPlaneIsShownAsARiskAndAsAnOutage(t *testing.T) {
 	must(t, l.store.SetClusterHealth(t.Context(), c.ID, c.Health))
 	p := l.get(t, "/", http.StatusOK)
 	p.assertText(t, "Endpoint down", "kubectl cannot connect, etcd")
-	p.assertNoText(t, "API answers")
-	l.get(t, "/clusters/prod", http.StatusOK).assertText(t, "prod runs, but kubectl cannot connect")
+	p.assertNoText(t, "API reachable")
+	l.get(t, "/clusters/prod", http.StatusOK).assertText(t, "prod is up, but kubectl cannot connect")
 }

@@ -30,12 +30,12 @@ func TestAnUploadedExtensionLeadsToItsPlan(t *testing.T) {
 		return l.upload(t, at+"/extension/upload", file, url.Values{}, want)
 	}
 	at := "/clusters/" + c.ID
-	l.get(t, at+"/extension/install", http.StatusOK).assertText(t, "Install an extension on prod", "Upload and check it")
+	l.get(t, at+"/extension/install", http.StatusOK).assertText(t, "Install an extension on prod", "Upload and validate")
 
 	upload(at, make([]byte, 2*page.MaxFormBytes), http.StatusUnprocessableEntity).assertText(t, "not a tar, tar.gz or zip archive")
 	faulty := managetest.ExtensionArchive(t, "hello", "v1", managetest.WithFile(t, "rootfs/etc/<b>", "x"), managetest.WithFile(t, "rootfs/usr/lib/modules/a.ko", "x"))
 	upload(at, faulty.Bytes(), http.StatusUnprocessableEntity).
-		assertText(t, "The extension was not kept", "rootfs/etc/<b>: an extension may not have a file here", "only kernel modules that were signed", "Upload and check it")
+		assertText(t, "The extension was rejected", "rootfs/etc/<b>: an extension may not have a file here", "only kernel modules that were signed", "Upload and validate")
 
 	first := managetest.AddExtension(t, l.app.Manager, "hello", "v1")
 	changed := managetest.ExtensionArchive(t, "hello", "v1", managetest.WithFile(t, "rootfs/usr/local/share/a", "x")).Bytes()
@@ -43,8 +43,8 @@ func TestAnUploadedExtensionLeadsToItsPlan(t *testing.T) {
 		p := upload(at, changed, http.StatusOK)
 		second, err := l.store.Extension(t.Context(), "hello")
 		must(t, err)
-		p.assertText(t, "Uploaded hello v1. No node has changed yet", "v1 was uploaded before with other files, as "+first.ID(), "What happens", second.ID())
-		l.get(t, at+"/extension/upload", http.StatusOK).assertText(t, "Or choose an earlier upload", first.ID(), second.ID())
+		p.assertText(t, "Uploaded hello v1. No node has changed yet", "v1 was already uploaded with different files, as "+first.ID(), "Plan", second.ID())
+		l.get(t, at+"/extension/upload", http.StatusOK).assertText(t, "Previous uploads", first.ID(), second.ID())
 	}
 }
 
@@ -66,11 +66,11 @@ func TestClustersAndServersShowTheirExtensions(t *testing.T) {
 	}
 
 	l.get(t, "/clusters/prod", http.StatusOK).assertText(t, "hello v1 On 2 of 3 nodes Remove…", "hello v2 On 0 of 7 nodes Only for prod-w-", "and 2 more")
-	l.get(t, "/servers/"+nodes[1].ID, http.StatusOK).assertText(t, "hello v1 Installed From cluster prod State and log of ext-hello")
-	l.get(t, "/servers/"+nodes[3].ID, http.StatusOK).assertText(t, "hello v2 The node runs another version Remove…")
+	l.get(t, "/servers/"+nodes[1].ID, http.StatusOK).assertText(t, "hello v1 Installed From cluster prod Status and logs of ext-hello")
+	l.get(t, "/servers/"+nodes[3].ID, http.StatusOK).assertText(t, "hello v2 Version mismatch Remove…")
 	l.get(t, "/clusters/prod/upgrade?talos=current", http.StatusOK).assertText(t, "The same version Only the schematic and the extensions change")
-	l.get(t, "/clusters/other/extension/remove", http.StatusOK).assertText(t, "other has no extension of your own")
-	if text := l.get(t, "/clusters/other", http.StatusOK).text(); strings.Contains(text, "Your own extensions") {
+	l.get(t, "/clusters/other/extension/remove", http.StatusOK).assertText(t, "other has no custom extensions")
+	if text := l.get(t, "/clusters/other", http.StatusOK).text(); strings.Contains(text, "Custom extensions") {
 		t.Errorf("a cluster without extensions has their card: %s", text)
 	}
 	for path, want := range map[string]bool{"/clusters/prod": true, "/clusters/other": false, "/servers/" + nodes[1].ID: false, "/servers/" + nodes[3].ID: true} {

@@ -19,12 +19,12 @@ func TestAnErrorPageSaysWhatToDo(t *testing.T) {
 		again, search, list string
 	}{
 		{fleet.Errorf(fleet.NotFound, "no server x"), "GET", "Not found", "removed or renamed", "", "db-1", "/servers"},
-		{fleet.Errorf(fleet.Conflict, "busy"), "POST", "Something changed meanwhile", "Look at the present state", "", "", "/servers"},
-		{fleet.Errorf(fleet.Forbidden, "not you"), "GET", "Not allowed", "Nothing was changed", "", "", "/servers"},
-		{fleet.Errorf(fleet.Refused, "the last control plane"), "POST", "Refused, because it would do harm", "Nothing was changed", "", "", "/servers"},
-		{fleet.Errorf(fleet.Unavailable, "database away"), "GET", "No answer", "running operations continue", "/servers/db-1?tab=log", "", "/servers"},
-		{fleet.Errorf(fleet.Exhausted, "too many"), "POST", "Too much at once", "Nothing was lost", "", "", "/servers"},
-		{http.ErrBodyNotAllowed, "GET", "A bug in Talos Manager", "with path /servers/db-1", "/servers/db-1?tab=log", "", "/servers"},
+		{fleet.Errorf(fleet.Conflict, "busy"), "POST", "Conflict", "Review the current state", "", "", "/servers"},
+		{fleet.Errorf(fleet.Forbidden, "not you"), "GET", "Permission denied", "Nothing was changed", "", "", "/servers"},
+		{fleet.Errorf(fleet.Refused, "the last control plane"), "POST", "Blocked by a safety check", "Nothing was changed", "", "", "/servers"},
+		{fleet.Errorf(fleet.Unavailable, "database away"), "GET", "Unavailable", "running operations continue", "/servers/db-1?tab=log", "", "/servers"},
+		{fleet.Errorf(fleet.Exhausted, "too many"), "POST", "Too many requests", "Nothing was lost", "", "", "/servers"},
+		{http.ErrBodyNotAllowed, "GET", "Internal error", "with path /servers/db-1", "/servers/db-1?tab=log", "", "/servers"},
 	} {
 		f := web.NewFailure(httptest.NewRequest(c.method, "/servers/db-1?tab=log", nil), c.err)
 		if f.Title != c.title || !strings.Contains(f.Advice, c.next) || f.RetryURL != c.again || f.Search != c.search || f.List.Href != c.list {

@@ -63,9 +63,9 @@ func TestPagesSayWhatFilesHad(t *testing.T) {
 	l := newLab(t)
 	l.applyNotedFleet(t)
 
-	const undoes = ". The next apply of the files undoes a change "
+	const undoes = ". The next apply reverts changes "
 	const here, it, them = undoes + "made here.", undoes + "to it.", undoes + "to them."
-	const exceptSecret = undoes + "made here, except to a secret that the files only name."
+	const exceptSecret = undoes + "made here, except to secrets that the files only reference."
 	for path, want := range map[string][]string{
 		"/accounts":                           {"1" + exceptSecret},
 		"/notifiers":                          {"2" + exceptSecret},
@@ -87,7 +87,7 @@ func TestPagesSayWhatFilesHad(t *testing.T) {
 	} {
 		var got []string
 		for _, note := range l.get(t, path, http.StatusOK).byClass("file-note") {
-			got = append(got, strings.TrimPrefix(textOf(note), "From <b>.yaml, line "))
+			got = append(got, strings.TrimPrefix(textOf(note), "Managed by <b>.yaml, line "))
 		}
 		if !slices.Equal(got, want) {
 			t.Errorf("%s has the notes %q, want %q", path, got, want)

@@ -56,20 +56,20 @@ func TestAFirewallIsSavedOnlyAsItsPreviewShowedIt(t *testing.T) {
 	must(t, err)
 	tab := "/clusters/" + l.nodes.ClusterRecord(t).ID + "/firewall"
 	on := tab + "/on"
-	p := l.get(t, l.get(t, tab, http.StatusOK).linkWithText(t, "Switch on…"), http.StatusOK)
+	p := l.get(t, l.get(t, tab, http.StatusOK).linkWithText(t, "Enable…"), http.StatusOK)
 
 	p = l.submit(t, p, on, url.Values{"talos": {"203.0.113.9/24"}, "ports": {"mail: tcp 25"}, "add": {"web: tcp 80,443"}}, http.StatusUnprocessableEntity)
 	if problem := p.byID("firewall-talos-problem"); problem == nil || !strings.Contains(textOf(problem), "203.0.113.0/24") {
 		t.Fatalf("the field has no error:\n%s", p.text())
 	}
 	p = l.submit(t, p, on, url.Values{"talos": {"203.0.113.0/24"}, "manager": {"198.51.100.200"}}, http.StatusPreconditionFailed)
-	p.assertText(t, "would shut itself out")
-	if got := p.linkWithText(t, "Set the firewall…"); got != "/clusters/prod/firewall/on?manager=measured" {
+	p.assertText(t, "would lock itself out")
+	if got := p.linkWithText(t, "Configure firewall…"); got != "/clusters/prod/firewall/on?manager=measured" {
 		t.Errorf("the hint leads to %s", got)
 	}
 
 	p = l.submit(t, p, on, oneValue("manager", ""), http.StatusOK)
-	p.assertText(t, "Nothing is saved yet", "203.0.113.0/24", "tcp 25", "tcp 80,443", "SSH and all else", "published by service default/lobby")
+	p.assertText(t, "Nothing is saved yet", "203.0.113.0/24", "tcp 25", "tcp 80,443", "SSH and other ports", "published by service default/lobby")
 	p = l.submit(t, l.get(t, p.linkWithText(t, "Back"), http.StatusOK), on, nil, http.StatusOK)
 	p = l.submit(t, p, on, oneValue("add", "lobby: tcp 30777"), http.StatusOK)
 	p.assertNoText(t, "published by")
@@ -81,18 +81,18 @@ func TestAFirewallIsSavedOnlyAsItsPreviewShowedIt(t *testing.T) {
 	l.assertFirewall(t, "prod", want)
 	l.nodes.WaitSuccess(t, path.Base(run.path))
 	p = l.get(t, l.get(t, run.path, http.StatusOK).linkWithText(t, "Back to the firewall of prod"), http.StatusOK)
-	p.assertText(t, "Only the ports below are open", "What nodes need among each other", "etcd")
-	l.submit(t, p, tab+"/check", nil, http.StatusOK).assertText(t, "What was measured agrees with the rules")
+	p.assertText(t, "Only the ports below are open", "Node-to-node traffic", "etcd")
+	l.submit(t, p, tab+"/check", nil, http.StatusOK).assertText(t, "The results match the rules")
 
 	p = l.submit(t, l.get(t, on+"?remove-port=mail&port=dns:+udp+53&talos=nobody", http.StatusOK), on, nil, http.StatusOK)
-	p.assertText(t, "No longer open: mail, tcp 25", "dns New", "Until now from", "--remove-port mail")
+	p.assertText(t, "Will be closed: mail, tcp 25", "dns New", "Previously from", "--remove-port mail")
 
 	run = l.submit(t, l.get(t, tab+"/off", http.StatusOK), tab+"/off", nil, http.StatusOK)
 	want.On = false
 	l.assertFirewall(t, "prod", want)
 	l.nodes.WaitSuccess(t, path.Base(run.path))
-	l.get(t, tab, http.StatusOK).assertText(t, "The manager closes no port")
-	l.get(t, tab+"/off", http.StatusOK).assertText(t, "It is off already")
+	l.get(t, tab, http.StatusOK).assertText(t, "All ports are open")
+	l.get(t, tab+"/off", http.StatusOK).assertText(t, "already disabled")
 }
 
 func TestTheFirewallsTabFollowsItsUpdate(t *testing.T) {
@@ -103,12 +103,12 @@ func TestTheFirewallsTabFollowsItsUpdate(t *testing.T) {
 	l.storeFirewall(t, "prod")
 	const tab = "/clusters/prod/firewall"
 	p := l.get(t, tab, http.StatusOK)
-	p.assertText(t, "not in effect everywhere yet", "Not updated yet", "3 more", "The manager connects from 192.0.2.9", "published by service games/lobby", "providers’ firewalls")
-	if form := l.get(t, p.linkWithText(t, "Open it…"), http.StatusOK); !strings.Contains(textOf(form.byID("firewall-ports")), "198.51.100.0/24 lobby: udp 30777") {
+	p.assertText(t, "not in effect everywhere yet", "Not updated yet", "3 more", "The manager connects from 192.0.2.9", "published by service games/lobby", "Provider firewalls")
+	if form := l.get(t, p.linkWithText(t, "Open port…"), http.StatusOK); !strings.Contains(textOf(form.byID("firewall-ports")), "198.51.100.0/24 lobby: udp 30777") {
 		t.Errorf("the own ports are %q", textOf(form.byID("firewall-ports")))
 	}
 	l.get(t, tab+"/on", http.StatusOK).assertText(t, "Open lobby: udp 30777", "Open all NodePorts")
-	l.get(t, tab+"/on", http.StatusOK).assertNoText(t, "Open the web ports")
+	l.get(t, tab+"/on", http.StatusOK).assertNoText(t, "Open HTTP and HTTPS")
 
 	events := l.openStream(t, p)
 	op := l.addOperation(t, fleet.Operation{Kind: verb.Firewall.Kind, ClusterID: c.ID, Actor: firewalls.Actor}, workflow.Change{State: fleet.Running, Step: ptr("give the nodes their rules"), Release: true})
@@ -119,16 +119,16 @@ func TestTheFirewallsTabFollowsItsUpdate(t *testing.T) {
 	if n := strings.Count(strings.ToLower(p.text()), "worker-1 does not answer with the new rules"); n != 1 {
 		t.Errorf("the reason is shown %d times", n)
 	}
-	l.get(t, "/clusters/prod/history", http.StatusOK).assertText(t, "firewall Update the firewall of prod")
+	l.get(t, "/clusters/prod/history", http.StatusOK).assertText(t, "firewall Update firewall of prod")
 
 	behindNAT := fleet.ManagerAddress{ClusterID: c.ID, Host: "other", Local: netip.MustParseAddr("10.0.0.5"), Seen: netip.MustParseAddr("192.0.2.77"), LastAt: time.Now()}
 	must(t, l.store.RecordManagerAddress(t.Context(), behindNAT, time.Time{}))
 	p = l.loginAs(t, "rita", l.binding(t, reader, "prod")).get(t, tab, http.StatusOK)
 	p.assertText(t, "(port 50000) stays open to all", "behind NAT")
-	p.assertNoText(t, "The manager connects from", "Try the ports", "Open it…", "Change…", "Switch off…")
+	p.assertNoText(t, "The manager connects from", "Test ports", "Open port…", "Edit…", "Disable…")
 
 	must(t, l.store.SetClusterNetwork(t.Context(), c.ID, fleet.ClusterNetwork{CNIs: []fleet.CNI{{Name: fleet.Calico, Unsupported: "IP-in-IP"}}}))
-	l.get(t, tab, http.StatusOK).assertText(t, "On, but the settings are refused", "uses IP-in-IP")
+	l.get(t, tab, http.StatusOK).assertText(t, "Enabled, but the settings are invalid", "uses IP-in-IP")
 }
 
 // showFaultyCheck makes a check, and returns the address of a page that shows faults in place of its result.

@@ -93,7 +93,7 @@ func (l *lab) addFleetInstall(t testing.TB, c fleet.Cluster, server string, i, s
 		}
 	default:
 		change.State, change.Step, state = fleet.Waiting, ptr("boot the rescue system"), fleet.Known
-		change.WaitingFor, change.WaitUntil = ptr("the rate budget to come back"), ptr(time.Now().Add(40*time.Minute))
+		change.WaitingFor, change.WaitUntil = ptr("the rate limit to reset"), ptr(time.Now().Add(40*time.Minute))
 	}
 
 	op := fleet.Operation{ID: fleet.NewID(), Kind: "server.install", ServerID: server, ClusterID: c.ID, Actor: "admin", State: fleet.Pending, CreatedAt: begun}

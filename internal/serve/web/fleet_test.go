@@ -31,7 +31,7 @@ func TestManyServersAreSquaresAndBars(t *testing.T) {
 		t.Errorf("beside them stands %q", got)
 	}
 
-	l.get(t, "/installs", http.StatusOK).assertText(t, "16 done", "5 under way", "6 stopped", "2 asking", "11 waiting for their turn", "left", "Retry all 5", "Need you · 8")
+	l.get(t, "/installs", http.StatusOK).assertText(t, "16 done", "5 in progress", "6 failed", "2 awaiting input", "11 queued", "left", "Retry all 5", "Needs attention · 8")
 	over := l.get(t, "/", http.StatusOK)
 	if got := textOf(over.byID("overview-active")); !strings.Contains(got, "40 installs") || !strings.Contains(got, "16 done") || strings.Contains(got, "worker-") {
 		t.Errorf("what runs is %q", got)

@@ -26,7 +26,7 @@ func TestTheFirstClusterIsMadeByFormsAlone(t *testing.T) {
 	p.assertText(t, "Added robot: it lists 1 server")
 	p = l.submit(t, p, "/accounts", url.Values{"name": {"cloud"}, "provider": {"hetzner_cloud"}, "token": {cloudToken}}, http.StatusOK)
 	p.assertText(t, "Added cloud: it lists 1 server")
-	l.get(t, "/", http.StatusOK).assertText(t, "knows 2 servers", "Choose its servers")
+	l.get(t, "/", http.StatusOK).assertText(t, "Found 2 servers", "Select servers")
 
 	p = l.get(t, "/clusters", http.StatusOK)
 	if endpoint := defaultFormValues(p.form(t, "/clusters")).Get("endpoint"); !strings.HasPrefix(endpoint, "https://") {
@@ -48,7 +48,7 @@ func TestTheFirstClusterIsMadeByFormsAlone(t *testing.T) {
 		}
 	}
 	p = l.get(t, "/install/plan?server="+l.serverNamed(t, "control-plane-1").ID+"&server="+l.serverNamed(t, "worker-1").ID, http.StatusOK)
-	p.assertText(t, "Install Talos on 2 servers of prod", "Restart worker-1 and read its disks")
+	p.assertText(t, "Install Talos on 2 servers of prod", "Restart worker-1 and inspect its disks")
 }
 
 func TestARefusedFormKeepsWhatWasTyped(t *testing.T) {
@@ -56,7 +56,7 @@ func TestARefusedFormKeepsWhatWasTyped(t *testing.T) {
 	l := newLab(t)
 	p := l.submit(t, l.get(t, "/accounts", http.StatusOK), "/accounts",
 		url.Values{"name": {"my robot"}, "provider": {"hetzner_cloud"}, "token": {cloudToken}}, http.StatusUnprocessableEntity)
-	p.assertText(t, `Account name "my robot" is not a DNS label`, "use 1 to 63 of a-z")
+	p.assertText(t, `Account name "my robot" is not a DNS label`, "use 1 to 63 characters")
 	form := defaultFormValues(p.form(t, "/accounts"))
 	if form.Get("name") != "my robot" || form.Get("provider") != "hetzner_cloud" {
 		t.Errorf("what was typed is gone: %v", form)
@@ -72,7 +72,7 @@ func TestARefusedFormKeepsWhatWasTyped(t *testing.T) {
 
 	p = l.submit(t, l.get(t, "/clusters", http.StatusOK), "/clusters",
 		url.Values{"name": {"prod"}, "endpoint": {"api.example.com"}}, http.StatusUnprocessableEntity)
-	p.assertText(t, `endpoint "api.example.com"`, "write it as https://HOST:6443")
+	p.assertText(t, `endpoint "api.example.com"`, "use https://HOST:6443")
 	p = l.submit(t, p, "/clusters", url.Values{"name": {"prod"}, "secrets": {"very: secret"}}, http.StatusUnprocessableEntity)
 	p.assertText(t, "Secrets bundle", "talosctl gen secrets")
 
@@ -122,16 +122,16 @@ func TestDestructiveActionsRequireTheName(t *testing.T) {
 		fill                       url.Values
 		done                       string
 	}{
-		{"a node leaves its cluster", "/servers/" + node.ID + "/release", "/servers/" + node.ID + "/release", "server-3", nil, "server-3 belongs to no cluster now"},
+		{"a node leaves its cluster", "/servers/" + node.ID + "/release", "/servers/" + node.ID + "/release", "server-3", nil, "server-3 is now unassigned"},
 		{"a cluster's secrets are forgotten", "/clusters/empty/delete", "/clusters/" + empty.ID + "/delete", "empty", nil, "Deleted cluster empty"},
-		{"an account is forgotten", "/accounts", "/accounts/" + cloud.ID + "/remove", "unused", nil, "Forgot account unused"},
+		{"an account is forgotten", "/accounts", "/accounts/" + cloud.ID + "/remove", "unused", nil, "Removed account unused"},
 	} {
 		for _, typed := range []string{"", "another"} {
 			l.submit(t, l.get(t, c.page, http.StatusOK), c.action, oneValue("confirm", typed), http.StatusUnprocessableEntity).
-				assertText(t, "its name was not typed", "type "+c.name+" into the field")
+				assertText(t, "confirmation required", "type "+c.name+" to confirm")
 		}
 		p := l.get(t, c.page, http.StatusOK)
-		if !strings.Contains(textOf(p.form(t, c.action)), "What is lost") {
+		if !strings.Contains(textOf(p.form(t, c.action)), "Data loss") {
 			t.Errorf("%s: the form does not say what is lost", c.reason)
 		}
 		l.submit(t, p, c.action, oneValue("confirm", c.name), http.StatusOK).assertText(t, c.done)
@@ -159,12 +159,12 @@ func TestAServerIsAssignedByItsDisk(t *testing.T) {
 	fill.Set("privateIP", "10.0.1.1/24")
 	fill.Set("role", "controlplane")
 	p := l.submitServerAction(t, s.Name, "assign", fill, http.StatusUnprocessableEntity)
-	p.assertText(t, "private address", "without a prefix length")
+	p.assertText(t, "private address", "omit the prefix length")
 	if typed := defaultFormValues(p.form(t, "/servers/"+s.ID+"/assign")); typed.Get("privateIP") != "10.0.1.1/24" || typed.Get("role") != "controlplane" {
 		t.Errorf("what was typed is gone: %v", typed)
 	}
 
-	l.submitServerAction(t, s.Name, "rename", oneValue("name", "db-1"), http.StatusOK).assertText(t, "It is named db-1")
+	l.submitServerAction(t, s.Name, "rename", oneValue("name", "db-1"), http.StatusOK).assertText(t, "Renamed to db-1")
 	if l.serverNamed(t, "db-1").ID != s.ID {
 		t.Error("another server was renamed")
 	}
@@ -176,17 +176,17 @@ func TestQuestionsAreAnsweredAndOperationsStopped(t *testing.T) {
 	l.populate(t)
 	asking, failed := l.operationsOf(t, "server-2")[0], l.operationsOf(t, "server-3")[0]
 	p := l.get(t, "/operations/"+asking.ID, http.StatusOK)
-	p.assertText(t, "It asks before it continues", "is not blank: ext4. To continue, answer with S123", "Your answer")
-	l.submit(t, p, "/operations/"+asking.ID+"/answer", url.Values{"answer": {"S123"}, "asked": {"an earlier question"}}, http.StatusConflict).assertText(t, "The question has changed")
-	l.submit(t, p, "/operations/"+asking.ID+"/answer", oneValue("answer", " "), http.StatusUnprocessableEntity).assertText(t, "No answer was given")
-	l.submit(t, p, "/operations/"+asking.ID+"/answer", oneValue("answer", " S123 "), http.StatusOK).assertNoText(t, "Your answer")
+	p.assertText(t, "Needs confirmation", "is not blank: ext4. To continue, answer with S123", "Confirm and continue")
+	l.submit(t, p, "/operations/"+asking.ID+"/answer", url.Values{"answer": {"S123"}, "asked": {"an earlier question"}}, http.StatusConflict).assertText(t, "The prompt has changed")
+	l.submit(t, p, "/operations/"+asking.ID+"/answer", oneValue("answer", " "), http.StatusUnprocessableEntity).assertText(t, "An answer is required")
+	l.submit(t, p, "/operations/"+asking.ID+"/answer", oneValue("answer", " S123 "), http.StatusOK).assertNoText(t, "Confirm and continue")
 	op, err := l.store.Operation(t.Context(), asking.ID)
 	must(t, err)
 	if op.Answer != "S123" || op.State == fleet.Asking {
 		t.Errorf("answer %q, state %s", op.Answer, op.State)
 	}
 	p = l.get(t, "/operations/"+asking.ID, http.StatusOK)
-	p.assertText(t, "What is lost:", "the old system on it is gone")
+	p.assertText(t, "Impact:", "partly or fully overwritten")
 	p = l.submit(t, p, "/operations/"+asking.ID+"/cancel", nil, http.StatusOK)
 	p.assertText(t, "It was cancelled and is cleaning up")
 	if p.hasForm("/operations/" + asking.ID + "/cancel") {
@@ -194,7 +194,7 @@ func TestQuestionsAreAnsweredAndOperationsStopped(t *testing.T) {
 	}
 	p = l.get(t, "/operations/"+failed.ID, http.StatusOK)
 	p.assertText(t, "Stopped at “write the image”", "Write the image: the disk is gone", "Look at the server's disks")
-	l.submit(t, p, "/operations/"+failed.ID+"/retry", nil, http.StatusPreconditionFailed).assertText(t, "is a node of its cluster already")
+	l.submit(t, p, "/operations/"+failed.ID+"/retry", nil, http.StatusPreconditionFailed).assertText(t, "is already a node of its cluster")
 	must(t, l.store.SetState(t.Context(), failed.ServerID, fleet.Ready, fleet.Broken))
 	for range 2 { // a double click
 		l.submit(t, p, "/operations/"+failed.ID+"/retry", nil, http.StatusOK).assertText(t, "Queued")
@@ -266,7 +266,7 @@ func TestAccountsAreCheckedAndSynced(t *testing.T) {
 	p = l.get(t, "/accounts", http.StatusOK)
 	p.assertText(t, "Problem")
 	l.submit(t, p, "/accounts/"+cloud.ID+"/check", nil, http.StatusUnauthorized).assertText(t, "cloud")
-	l.get(t, "/", http.StatusOK).assertText(t, "Hetzner has refused the login of account cloud", "Enter a new login")
+	l.get(t, "/", http.StatusOK).assertText(t, "Hetzner has rejected the credentials of account cloud", "Update credentials")
 }
 
 func TestOtherSitesCannotSendForms(t *testing.T) {

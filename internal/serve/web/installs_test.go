@@ -23,9 +23,9 @@ func TestInstallsAreAnsweredSideBySide(t *testing.T) {
 
 	path := "/installs?" + url.Values{"operation": ids}.Encode()
 	p := l.get(t, path, http.StatusOK)
-	p.assertText(t, "1 asking", "2 stopped", "1 under way", "Waiting for the image to be written", "500 MB of 1 GB", "To continue, answer with S123", "Etcd of prod")
+	p.assertText(t, "1 awaiting input", "2 stopped", "1 under way", "Waiting for the image to be written", "500 MB of 1 GB", "To continue, answer with S123", "Etcd of prod")
 	p = l.submit(t, p, "/operations/"+ids[1]+"/answer", nil, http.StatusUnprocessableEntity)
-	p.assertText(t, "No answer was given", "1 asking", "server-1")
+	p.assertText(t, "An answer is required", "1 awaiting input", "server-1")
 
 	if p = l.submit(t, p, "/operations/"+ids[1]+"/answer", url.Values{"answer": {"S123"}}, http.StatusOK); p.path != path {
 		t.Errorf("answering led to %s", p.path)
@@ -34,8 +34,8 @@ func TestInstallsAreAnsweredSideBySide(t *testing.T) {
 		t.Errorf("answered %q, %v", op.Answer, err)
 	}
 
-	l.submit(t, p, "/operations/"+ids[2]+"/retry", nil, http.StatusPreconditionFailed).assertText(t, "Server server-3 is a node of its cluster already", "server-1")
-	l.submit(t, p, "/operations/"+ids[3]+"/retry", nil, http.StatusOK).assertText(t, "Tried again at")
+	l.submit(t, p, "/operations/"+ids[2]+"/retry", nil, http.StatusPreconditionFailed).assertText(t, "Server server-3 is already a node of its cluster", "server-1")
+	l.submit(t, p, "/operations/"+ids[3]+"/retry", nil, http.StatusOK).assertText(t, "Retried at")
 	if op, err := l.store.Operation(t.Context(), ids[3]); err != nil || op.State.IsFinal() {
 		t.Errorf("it is %s, %v", op.State, err)
 	}
@@ -48,14 +48,14 @@ func TestAServerIsAddedByHand(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	p := l.get(t, "/servers/add", http.StatusOK)
-	p.assertText(t, "What it needs", "ssh-ed25519")
+	p.assertText(t, "Requirements", "ssh-ed25519")
 	p = l.submit(t, p, "/servers/add", url.Values{"name": {"rack-7"}, "address": {"rack-7.example.com"}}, http.StatusUnprocessableEntity)
 	if f := defaultFormValues(p.form(t, "/servers/add")); f.Get("name") != "rack-7" || f.Get("address") != "rack-7.example.com" {
 		t.Errorf("what was typed is gone: %v", f)
 	}
 	p = l.submit(t, p, "/servers/add", url.Values{"address": {"198.51.100.77"}, "architecture": {"arm64"}}, http.StatusOK)
 	s := l.serverNamed(t, "rack-7")
-	p.assertText(t, "Added rack-7", "198.51.100.77", "not known yet", "Check what answers there")
+	p.assertText(t, "Added rack-7", "198.51.100.77", "not inspected yet", "Probe server")
 	if s.Provider != fleet.Manual || s.Architecture != fleet.ARM64 || p.path != "/servers/add?server="+s.ID {
 		t.Errorf("%+v at %s", s, p.path)
 	}

@@ -26,20 +26,20 @@ func TestAnOldPatchIsPutInItsNewForm(t *testing.T) {
 	must(t, err)
 
 	p := l.get(t, "/modernise", http.StatusOK)
-	p.assertText(t, "search", "Config base", "Deprecated form")
-	l.get(t, "/modernise?version=v1.9.0", http.StatusOK).assertText(t, "No patch is out of date")
+	p.assertText(t, "search", "Config base", "Deprecated")
+	l.get(t, "/modernise?version=v1.9.0", http.StatusOK).assertText(t, "All patches are up to date")
 	at := "/modernise?" + url.Values{"layer": {"config/base"}, "patch": {"search"}, "version": {"v1.14.1"}, "all": {"true"}}.Encode()
 	p = l.get(t, at, http.StatusOK)
-	p.assertText(t, "Patch search of config base", "Proven equal", "vm.max_map_count", "SysctlConfig", "# tuned for search", "control-plane-1", "patch migrate config/base search --talos-version v1.14.1 --all")
+	p.assertText(t, "Patch search of config base", "Equivalent", "vm.max_map_count", "SysctlConfig", "# tuned for search", "control-plane-1", "patch migrate config/base search --talos-version v1.14.1 --all")
 	if l.layerOf(t, ref).PatchText("search") != old {
 		t.Fatal("looking has changed the patch")
 	}
 	p = l.submit(t, p, "/modernise/patch", url.Values{"why": {"1.14"}}, http.StatusOK)
-	p.assertText(t, "Patch search of config base is updated for Talos v1.14.1")
+	p.assertText(t, "Patch search of config base was migrated to Talos v1.14.1")
 	if text := l.layerOf(t, ref).PatchText("search"); !strings.Contains(text, "kind: SysctlConfig") || !strings.Contains(text, "# tuned for search") {
 		t.Errorf("the patch is\n%s", text)
 	}
-	l.get(t, "/modernise", http.StatusOK).assertText(t, "No patch is out of date")
+	l.get(t, "/modernise", http.StatusOK).assertText(t, "All patches are up to date")
 	l.get(t, at, http.StatusOK).assertText(t, "Nothing to do")
 }
 
@@ -49,9 +49,9 @@ func TestAnyTextIsModernised(t *testing.T) {
 	p := l.get(t, "/modernise", http.StatusOK)
 	fill := url.Values{"text": {"machine:\r\n  network:\r\n    hostname: node-1\r\n"}, "version": {"v1.14.1"}}
 	p = l.submit(t, p, "/modernise/text", fill, http.StatusOK)
-	p.assertText(t, "HostnameConfig", "hostname: node-1", "Proven equal", "is now HostnameConfig")
+	p.assertText(t, "HostnameConfig", "hostname: node-1", "Equivalent", "is now HostnameConfig")
 	fill.Set("version", "v1.10.0")
 	l.submit(t, p, "/modernise/text", fill, http.StatusOK).assertText(t, "Nothing to do")
 	l.submit(t, p, "/modernise/text", url.Values{"text": {"machine: ["}}, http.StatusUnprocessableEntity).assertText(t, "machine: [")
-	l.submit(t, p, "/modernise/text", url.Values{"text": {""}}, http.StatusUnprocessableEntity).assertText(t, "no text to rewrite")
+	l.submit(t, p, "/modernise/text", url.Values{"text": {""}}, http.StatusUnprocessableEntity).assertText(t, "no patch to migrate")
 }

@@ -131,7 +131,7 @@ func TestServersFitAPhoneAndAnyColumns(t *testing.T) {
 	b.Navigate("/servers")
 	b.ClickText("Columns")
 	webtest.Eval[bool](b, `(document.querySelectorAll("[name=column]").forEach((c) => { c.checked = true }), true)`)
-	b.ClickText("Show these")
+	b.ClickText("Save columns")
 	b.WaitUntil("the table has every column", `document.readyState === "complete" && [...document.querySelectorAll("thead th")].some((th) => th.textContent.includes("Listed"))`)
 
 	for _, screen := range []int64{1024, 1440} {

@@ -68,7 +68,7 @@ func TestManyLinesAreScrolled(t *testing.T) {
 		text = appendLogLine(text, "worker-1", "kubelet", "info", begin.Add(time.Duration(i)*100*time.Millisecond), fmt.Sprintf("line %d of many", i))
 	}
 	b := l.openTab(t, webtest.Options{}, "/logs")
-	b.WaitForText("No line yet")
+	b.WaitForText("No logs yet")
 	send(text)
 	b.WaitForText("line 19999 of many")
 
@@ -93,7 +93,7 @@ func TestManyLinesAreScrolled(t *testing.T) {
 	if n := webtest.Eval[int](b, `document.querySelectorAll(".node-log li").length`); n > 1600 {
 		t.Errorf("there are %d lines at once", n)
 	}
-	b.ClickText("To the end")
+	b.ClickText("Jump to end")
 	b.WaitUntil("the end is there", `document.querySelector(".node-log").lastElementChild.textContent.includes("line 19999 of many")`)
 	send(appendLogLine(nil, "worker-1", "kubelet", "error", time.Now(), "the newest of all"))
 	b.WaitForText("the newest of all")
@@ -145,7 +145,7 @@ func TestTheEndOfTheLinesIsReachedWhileOthersAreFetched(t *testing.T) {
 		b.WaitUntil("older lines are there", first+" !== "+fmt.Sprintf("%q", before))
 	}
 	older()
-	b.ClickText("To the end")
+	b.ClickText("Jump to end")
 	webtest.Eval[bool](b, "(answers(), true)")
 	b.WaitUntil("the end is there", end)
 
@@ -155,7 +155,7 @@ func TestTheEndOfTheLinesIsReachedWhileOthersAreFetched(t *testing.T) {
 		b.WaitUntil("older lines are there", first+" !== "+fmt.Sprintf("%q", before))
 	}
 	older()
-	b.ClickText("To the end")
+	b.ClickText("Jump to end")
 	webtest.Eval[bool](b, "(answers(), true)")
 	send(appendLogLine(nil, "worker-1", "kubelet", "info", begin.Add(time.Hour), "line 3999 of many, and one more"))
 	b.WaitForText("and one more")

@@ -35,18 +35,18 @@ func TestANotifierIsAddedOnceATestMessageArrived(t *testing.T) {
 	defer chat.Close()
 	fill := url.Values{"name": {"ops"}, "kind": {"slack"}, "address": {chat.URL + "/services/secret"}, "quiet": {"daily 22:00-07:00"}, "zone": {"Europe/Berlin"}}
 	p := l.submit(t, l.get(t, "/notifiers", http.StatusOK), "/notifiers", fill, http.StatusServiceUnavailable)
-	p.assertText(t, "answers 404 Not Found", "No alert channel yet")
+	p.assertText(t, "answers 404 Not Found", "No alert channels yet")
 
 	status = http.StatusOK
 	p = l.submit(t, p, "/notifiers", fill, http.StatusOK)
-	p.assertText(t, "ops was sent a test message", "Everything; daily 22:00-07:00 (Europe/Berlin) only what is urgent", chat.URL+"/…")
+	p.assertText(t, "ops accepted a test message, and now receives alerts", "All alerts; urgent only during daily 22:00-07:00 (Europe/Berlin)", chat.URL+"/…")
 	p.assertNoText(t, "services/secret")
 
 	n, err := l.store.Notifier(t.Context(), "ops")
 	must(t, err)
 	change := "/notifiers/" + n.ID + "/update"
 	p = l.submit(t, p, change, url.Values{"name": {"night"}, "quiet": {"daily 23:00-06:00, Sat-Sun 00:00-24:00"}}, http.StatusOK)
-	p.assertText(t, "night is changed", "Everything; daily 23:00-06:00, Sat-Sun 00:00-24:00 (Europe/Berlin) only what is urgent", chat.URL+"/…")
+	p.assertText(t, "night was updated", "All alerts; urgent only during daily 23:00-06:00, Sat-Sun 00:00-24:00 (Europe/Berlin)", chat.URL+"/…")
 
 	status = http.StatusGone
 	p = l.submit(t, p, change, url.Values{"address": {chat.URL + "/other"}}, http.StatusServiceUnavailable)
@@ -57,6 +57,6 @@ func TestANotifierIsAddedOnceATestMessageArrived(t *testing.T) {
 		t.Errorf("a change that was refused made it %+v", is)
 	}
 	p = l.submit(t, p, "/notifiers/"+n.ID+"/test", nil, http.StatusServiceUnavailable)
-	p.assertText(t, "Does not arrive", "answers 410 Gone")
-	l.submit(t, p, "/notifiers/"+n.ID+"/remove", nil, http.StatusOK).assertText(t, "No alert channel yet")
+	p.assertText(t, "Delivery failed", "answers 410 Gone")
+	l.submit(t, p, "/notifiers/"+n.ID+"/remove", nil, http.StatusOK).assertText(t, "No alert channels yet")
 }

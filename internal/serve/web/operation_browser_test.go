@@ -64,7 +64,7 @@ func TestTwoBrowsersSeeOneOperation(t *testing.T) {
 
 	l.updateOperation(t, id, workflow.Change{State: fleet.Succeeded, Finished: ptr(time.Now()), Release: true})
 	for _, tab := range both {
-		tab.WaitForText("What comes next", "Back to web-0")
+		tab.WaitForText("Next steps", "Back to web-0")
 	}
 }
 
@@ -138,17 +138,17 @@ func TestAQuestionAboutDisksIsAnsweredInTheBrowser(t *testing.T) {
 	q.Disks[0].Disk.Talos = &fleet.ExistingTalos{Cluster: "stage", Hostname: "cp-1", Endpoint: "https://198.51.100.9:6443"}
 	q.Disks[0].Effects = append([]string{q.Disks[0].Disk.Talos.String()}, q.Disks[0].Effects...)
 	l.updateOperation(t, id, workflow.Change{State: fleet.Asking, Question: q, Release: true})
-	b.WaitForText("Disk nvme0n1 holds Talos of node cp-1 in cluster stage", "S64GNX0T123", "512 GB", "All of it is lost", "RAID array md1 raid1 loses a member: it is degraded")
-	waitForButtonInView(b, "Go on, and lose what is listed")
+	b.WaitForText("Disk nvme0n1 contains Talos of node cp-1 in cluster stage", "S64GNX0T123", "512 GB", "Will be deleted", "RAID array md1 raid1 loses a member: it is degraded")
+	waitForButtonInView(b, "Accept loss and continue")
 	saveScreenshots(b, "asked")
 	b.Type("[name=answer]", "S64GNX0T123")
-	b.ClickText("Go on, and lose what is listed")
-	b.WaitForText("is not exactly what the question asks for", "answer with S64GNX0T123 S64GNX0T456")
+	b.ClickText("Accept loss and continue")
+	b.WaitForText("does not exactly match the requested value", "answer with S64GNX0T123 S64GNX0T456")
 	b.WaitUntil("the new page has its stream", `!!document.getElementById("stream").source`)
 	webtest.Eval[bool](b, patchQuestionJS)
 	b.WaitUntil("what was typed is there", `document.querySelector("[name=answer]").value === "S64GNX0T123"`)
 	b.Type("[name=answer]", "S64GNX0T456, S64GNX0T123")
-	b.ClickText("Go on, and lose what is listed")
+	b.ClickText("Accept loss and continue")
 	b.WaitForText("Queued")
 	op, err := l.store.Operation(t.Context(), id)
 	must(t, err)
@@ -164,8 +164,8 @@ func TestADiskIsChosenInTheBrowser(t *testing.T) {
 	id := l.addInstall(t, "web-0", l.addWebCluster(t, 1), time.Now().Add(-3*time.Minute), 5)
 	l.updateOperation(t, id, workflow.Change{State: fleet.Asking, Question: chooseDiskQuestion(), Release: true})
 	b := l.openTab(t, webtest.Options{Phone: true}, "/operations/"+id)
-	b.WaitForText("On which disk should Talos be installed?", "Partition 1 boot 512 MB ext4", "It is blank: nothing is lost.")
-	waitForButtonInView(b, "Install on nvme0n1, and lose all of this")
+	b.WaitForText("Choose the install disk", "Partition 1 boot 512 MB ext4", "Blank: no data is lost.")
+	waitForButtonInView(b, "Erase nvme0n1 and install")
 	saveScreenshots(b, "which")
 	b.ClickText("Install on sda")
 	b.WaitForText("Queued")
@@ -195,7 +195,7 @@ func TestALogIsSearchedAndFollowed(t *testing.T) {
 	b.WaitForText("block 80")
 	b.WaitUntil("it follows", end)
 	webtest.Eval[float64](b, `(document.querySelector("[data-log]").scrollTop = 0)`)
-	b.WaitForText("To the end")
+	b.WaitForText("Jump to end")
 	l.appendLog(t, id, "write the image", "block 81")
 	b.WaitForText("1 new line")
 	b.WaitUntil("it stays where it was", `document.querySelector("[data-log]").scrollTop === 0`)

@@ -31,7 +31,7 @@ func eraseDiskQuestion() *fleet.Question {
 // chooseDiskQuestion returns a question that offers three install disks.
 func chooseDiskQuestion() *fleet.Question {
 	q := eraseDiskQuestion()
-	q.Text, q.Title, q.RequireAll = "On which disk?", "On which disk should Talos be installed? Server web-7 has 3 disks and none was chosen.", false
+	q.Text, q.Title, q.RequireAll = "On which disk?", "Choose the install disk Server web-7 has 3 disks and none was chosen.", false
 	q.Disks[1].LosesData = true
 	q.Disks = append(q.Disks, fleet.QuestionDisk{Name: "Z1", Disk: fleet.Disk{Name: "sda", Serial: "Z1", Model: "ST4000NM0245", SizeBytes: 4e12}})
 	q.Answers = append(q.Answers, "Z1")
@@ -71,7 +71,7 @@ func (l *lab) seedOperationPages(t testing.TB) []string {
 	})
 	budget := l.addInstall(t, "web-4", cluster, begun.Add(80*time.Second), 2)
 	l.updateOperation(t, budget, workflow.Change{
-		State: fleet.Waiting, WaitingFor: ptr("the rate budget to come back"), WaitUntil: ptr(time.Now().Add(40 * time.Minute)), Release: true,
+		State: fleet.Waiting, WaitingFor: ptr("the rate limit to reset"), WaitUntil: ptr(time.Now().Add(40 * time.Minute)), Release: true,
 		Error: ptr("the budget for resets is used up"),
 	})
 	stuck := l.addWaitingInstall(t, "web-5", cluster, begun.Add(100*time.Second))

@@ -25,7 +25,7 @@ func TestAStepIsSkipped(t *testing.T) {
 	id := l.addWaitingInstall(t, "web-1", cluster, begun)
 	page, action := "/operations/"+id, "/operations/"+id+"/skip"
 	p := l.get(t, page, http.StatusOK)
-	p.assertText(t, "What is not done:", "The manager does not wait for the node", "Skip “wait for Kubernetes”")
+	p.assertText(t, "Impact:", "The manager does not wait for the node", "Skip “wait for Kubernetes”")
 	stale := p
 	p = l.submit(t, p, action, nil, http.StatusOK)
 
@@ -38,8 +38,8 @@ func TestAStepIsSkipped(t *testing.T) {
 	}
 
 	p = l.get(t, page+"/steps", http.StatusOK)
-	p.assertText(t, "Who did what", "2 restarts")
-	if marks := p.findAll(func(n *html.Node) bool { return attr(n, "title") == "Without “wait for Kubernetes”" }); len(marks) != 1 || textOf(marks[0]) != "In part" {
+	p.assertText(t, "Activity", "2 restarts")
+	if marks := p.findAll(func(n *html.Node) bool { return attr(n, "title") == "Without “wait for Kubernetes”" }); len(marks) != 1 || textOf(marks[0]) != "Partial" {
 		t.Errorf("%d rows of the timeline say that a step was skipped", len(marks))
 	}
 	if bars := p.findAll(func(n *html.Node) bool {
@@ -48,7 +48,7 @@ func TestAStepIsSkipped(t *testing.T) {
 		t.Errorf("the timeline shows %d skipped steps", len(bars))
 	}
 
-	l.submit(t, stale, action, nil, http.StatusConflict).assertText(t, "is being skipped already")
+	l.submit(t, stale, action, nil, http.StatusConflict).assertText(t, "is already being skipped")
 	op, err := l.store.Operation(t.Context(), id)
 	must(t, err)
 	if st := op.CurrentStep(); st.State != fleet.Skipped || op.State != fleet.Pending {

@@ -98,7 +98,7 @@ func TestTheFirstPageShowsALineForEachCluster(t *testing.T) {
 	l.addRunningCluster(t, robot, "edge", 1, 2)
 	large, nodes := l.addRunningCluster(t, robot, "prod", 3, 10)
 	p := l.get(t, "/", http.StatusOK)
-	p.assertText(t, "All is well", "2 clusters, 16 servers.", "edge Healthy for", "13 Ready API answers, etcd 3 of 3 Talos v1.14.1")
+	p.assertText(t, "All clusters are healthy", "2 clusters, 16 servers.", "edge Healthy for", "13 Ready API reachable, etcd 3 of 3 Talos v1.14.1")
 	var squares []string
 	for _, a := range p.byTag("a") {
 		if strings.HasPrefix(attr(a, "class"), "square") {
@@ -111,7 +111,7 @@ func TestTheFirstPageShowsALineForEachCluster(t *testing.T) {
 
 	l.markOff(t, large, nodes[5], nodes[6])
 	p = l.get(t, "/", http.StatusOK)
-	p.assertText(t, "prod needs you", "1 of 2 clusters is healthy.", "prod Degraded for", "11 Ready")
+	p.assertText(t, "prod needs attention", "1 of 2 clusters is healthy.", "prod Degraded for", "11 Ready")
 	if first := textOf(p.byClass("vital")[0]); !strings.HasPrefix(first, "prod") {
 		t.Errorf("the first line is %q, want the cluster that needs a person", first)
 	}
@@ -129,7 +129,7 @@ func TestALargeFleetShowsHealthyClustersByNameAndFoldsCauses(t *testing.T) {
 		}
 	}
 	p := l.get(t, "/", http.StatusOK)
-	p.assertText(t, "7 of 13 clusters need you", "Healthy c7 c8 c9 c10 c11 c12")
+	p.assertText(t, "7 of 13 clusters need attention", "Healthy c7 c8 c9 c10 c11 c12")
 	if lines := len(p.byClass("vital")); lines != 7 {
 		t.Errorf("%d clusters have a line, want 7", lines)
 	}
@@ -152,7 +152,7 @@ func TestTheFirstPageShowsWhatPreventsInstalls(t *testing.T) {
 	must(t, err)
 
 	p := l.get(t, "/", http.StatusOK)
-	p.assertText(t, "2 problems need you", "3 servers have no UUID of their own.", "The assignment of box-4 is a draft.")
+	p.assertText(t, "2 problems need attention", "3 servers have no unique UUID.", "The assignment of box-4 is a draft.")
 	buttons := p.byClass("cause-do")
 	l.get(t, attr(buttons[0].FirstChild, "href"), http.StatusOK).assertText(t, "box-1", "1–3 of 3")
 	l.get(t, attr(buttons[1].FirstChild, "href"), http.StatusOK).assertText(t, "box-4")
@@ -170,12 +170,12 @@ func TestTheFirstPageShowsConfigsThatCannotBeMade(t *testing.T) {
 		return err
 	}))
 
-	const sentence = "No machine config can be made for prod-w-2"
+	const sentence = "Cannot render the machine config for prod-w-2"
 	p := l.get(t, "/", http.StatusOK)
-	p.assertText(t, "The machine configs were not checked")
+	p.assertText(t, "The machine configs have not been checked")
 	p.assertNoText(t, sentence)
 	waitForEvent(t, l.openStream(t, p), "patch", sentence)
-	l.get(t, "/", http.StatusOK).assertText(t, "1 problem needs you", `patch "name": line 1`)
+	l.get(t, "/", http.StatusOK).assertText(t, "1 problem needs attention", `patch "name": line 1`)
 }
 
 func TestOneButtonRetriesInstallsThatStoppedForOneReason(t *testing.T) {
@@ -210,7 +210,7 @@ func TestAUsedUpBudgetReplacesTheEstimate(t *testing.T) {
 		must(t, err)
 	}
 	p := l.get(t, "/", http.StatusOK)
-	p.assertText(t, "Restarts: all 50 are used, and are back in", "20 installs")
+	p.assertText(t, "Restarts: all 50 used, resets in", "20 installs")
 	if running := textOf(p.byID("overview-active")); strings.Contains(running, " left") {
 		t.Errorf("an estimate in %q", running)
 	}

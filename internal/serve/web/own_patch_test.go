@@ -24,6 +24,6 @@ func TestConcurrentFirstPatchesOfAServerConflict(t *testing.T) {
 	l.submit(t, anna, at+"/patch", patch(`"1"`), http.StatusOK)
 	ben = l.submit(t, ben, at+"/patch", patch("["), http.StatusUnprocessableEntity)
 	ben = l.submit(t, ben, at+"/patch", patch(`"2"`), http.StatusConflict)
-	ben.assertText(t, "changed by somebody else meanwhile")
+	ben.assertText(t, "modified concurrently")
 	l.submit(t, ben, at+"/patch", patch(`"2"`), http.StatusOK) // Ben has been warned
 }

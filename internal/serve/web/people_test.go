@@ -59,17 +59,17 @@ func TestAnInvitedPersonSetsUpPasswordAndSecondFactor(t *testing.T) {
 	b.CheckAccessibility()
 	b.Type("#invitation-new-password", ownPassword)
 	b.Type("#invitation-repeated-password", ownPassword)
-	b.ClickText("Set the password and log in")
+	b.ClickText("Set password and log in")
 	b.WaitForText("anna@example.com: reader everywhere", "This session")
 
-	b.ClickText("Set up a second factor")
+	b.ClickText("Set up 2FA")
 	b.WaitUntil("the QR code", `document.querySelector('img[alt^="QR code"]').naturalWidth > 100`)
 	b.CheckAccessibility()
 	key := webtest.Eval[string](b, `document.getElementById("factor-key").textContent`)
 	b.Type("#factor-code", appCode(t, key, time.Now()))
 	b.Type("#factor-password", ownPassword)
-	b.ClickText("Turn it on")
-	b.WaitForText("Keep these recovery codes", "10 recovery codes left")
+	b.ClickText("Enable 2FA")
+	b.WaitForText("Store these recovery codes", "10 recovery codes left")
 
 	b.Click(".who summary")
 	b.Click(`.who form[action="/logout"] button`)
@@ -90,14 +90,14 @@ func TestPeopleAreManagedByFormsAlone(t *testing.T) {
 	admin, anna := l.browser, l.newBrowser(t)
 	link := l.invite(t, url.Values{"name": {"anna"}, "role": {"administrator"}, "secrets": {"true"}})
 	confirm := func(name string) url.Values { return url.Values{"confirm": {name}} }
-	l.submit(t, l.get(t, "/people/admin", http.StatusOK), "/people/admin/disable", confirm("admin"), http.StatusPreconditionFailed).assertText(t, "nobody could manage")
+	l.submit(t, l.get(t, "/people/admin", http.StatusOK), "/people/admin/disable", confirm("admin"), http.StatusPreconditionFailed).assertText(t, "you would be locked out")
 
 	l.browser = anna
 	choose := func(password, again string) url.Values {
 		return url.Values{"new-password": {password}, "repeated-password": {again}}
 	}
 	p := l.submit(t, l.get(t, link, http.StatusOK), "/login/invitation", choose(ownPassword, "a slip"), http.StatusUnprocessableEntity)
-	p.assertText(t, "The two new passwords differ")
+	p.assertText(t, "The passwords do not match")
 	p = l.submit(t, p, "/login/invitation", choose(ownPassword, ownPassword), http.StatusOK)
 	l.get(t, link, http.StatusUnauthorized).assertText(t, "This invitation has been used")
 
@@ -111,15 +111,15 @@ func TestPeopleAreManagedByFormsAlone(t *testing.T) {
 		t.Errorf("%s, %v", stored, err)
 	}
 
-	l.submit(t, l.get(t, "/people/admin", http.StatusOK), "/people/admin/disable", confirm("admin"), http.StatusOK).assertText(t, "Switched off")
+	l.submit(t, l.get(t, "/people/admin", http.StatusOK), "/people/admin/disable", confirm("admin"), http.StatusOK).assertText(t, "Disabled")
 	l.submit(t, l.get(t, "/people/anna", http.StatusOK), "/people/anna/remove", confirm("anna"), http.StatusPreconditionFailed).assertText(t, "last administrator")
 	l.invite(t, url.Values{"name": {"ben"}, "role": {"operator"}})
 	l.submit(t, l.get(t, "/people/ben", http.StatusOK), "/people/ben/roles", nil, http.StatusOK).assertText(t, "sees nothing")
 	l.submit(t, l.get(t, "/people/ben", http.StatusOK), "/people/ben/reset", nil, http.StatusOK).assertText(t, "Send this link to ben")
-	l.submit(t, l.get(t, "/people/ben", http.StatusOK), "/people/ben/remove", confirm("ben"), http.StatusOK).assertText(t, "Removed ben", "What may stay open for ben", "Nothing else stays")
+	l.submit(t, l.get(t, "/people/ben", http.StatusOK), "/people/ben/remove", confirm("ben"), http.StatusOK).assertText(t, "Removed ben", "Outstanding credentials of ben", "Only open connections")
 
 	l.browser = admin
-	l.submit(t, l.get(t, "/people", http.StatusOK), "/login", url.Values{"password": {password}}, http.StatusUnauthorized).assertText(t, "switched off")
+	l.submit(t, l.get(t, "/people", http.StatusOK), "/login", url.Values{"password": {password}}, http.StatusUnauthorized).assertText(t, "disabled")
 }
 
 func TestTheKubeconfigButtonLeadsToTheShortLivedFile(t *testing.T) {
@@ -130,6 +130,6 @@ func TestTheKubeconfigButtonLeadsToTheShortLivedFile(t *testing.T) {
 		t.Error("one click downloads the admin kubeconfig")
 	}
 	p := l.loginAs(t, "anna", l.binding(t, operator, "")).get(t, at+"/access", http.StatusOK)
-	p.assertText(t, "short-lived certificates", "CLI in your PATH", "talosctl needs the permission to read secrets")
+	p.assertText(t, "short-lived certificates", "CLI in your PATH", "talosctl requires permission to read secrets")
 	p.assertNoText(t, "-- get members")
 }

@@ -30,6 +30,6 @@ func TestAHalfDoneUpgradeOfKubernetesShows(t *testing.T) {
 	f := l.newConfigFixture(t, "fabric")
 	must(t, l.store.SetKubernetesVersions(t.Context(), f.cluster, "v1.36.0", "v1.36.1", fleet.KubernetesUpgrade{Version: "v1.36.1", Components: []string{fleet.APIServer}}))
 	for _, at := range []string{"/clusters", "/clusters/" + f.cluster.ID} {
-		l.get(t, at, http.StatusOK).assertText(t, "v1.36.0, v1.36.1 wanted (half-way to v1.36.1)")
+		l.get(t, at, http.StatusOK).assertText(t, "v1.36.0, v1.36.1 wanted (partially upgraded to v1.36.1)")
 	}
 }

@@ -39,12 +39,12 @@ func TestARecipeIsPreviewedBeforeItIsApplied(t *testing.T) {
 	const to = "/recipes/kubespan"
 
 	p := l.get(t, to+"?layer=role/prod/worker", http.StatusOK)
-	p.assertText(t, "WireGuard", "Risks to know", "The MTU must be 80 less", "Empty: 1320")
+	p.assertText(t, "WireGuard", "Risks", "The MTU must be 80 less", "Default: 1320")
 	if p.hasForm("apply") || strings.Contains(p.text(), "Put it into") {
 		t.Error("it can be applied before it was looked at")
 	}
 	p = l.submit(t, p, to, url.Values{"p_mtu": {"1400"}, "do": {"preview"}}, http.StatusOK)
-	p.assertText(t, "What it does to workers of prod", "kind: KubeSpanConfig", "mtu: 1400", "worker-1", "+ KubeSpanConfig", "talos-manager node network NODE", "Add it to workers of prod")
+	p.assertText(t, "Preview of workers of prod", "kind: KubeSpanConfig", "mtu: 1400", "worker-1", "+ KubeSpanConfig", "talos-manager node network NODE", "Add to workers of prod")
 	if changes := textOf(p.byID("recipe-preview")); strings.Contains(changes, "control-plane-1") {
 		t.Errorf("a server of another role is said to change: %s", changes)
 	}
@@ -80,7 +80,7 @@ func TestAParameterErrorAppearsAtItsField(t *testing.T) {
 		t.Errorf("what was typed is %q now", typed)
 	}
 	l.submit(t, p, "/recipes/kubespan", url.Values{"p_mtu": {""}, "layer": {"server/"}, "do": {"preview"}}, http.StatusUnprocessableEntity).
-		assertText(t, `There is no layer "server/"`, "write config/NAME, cluster/NAME")
+		assertText(t, `Invalid layer "server/"`, "use config/NAME, cluster/NAME")
 	l.get(t, "/recipes/kubspan", http.StatusNotFound).assertText(t, "did you mean kubespan?")
 }
 
@@ -91,7 +91,7 @@ func TestASecretOfARecipeIsInNoPage(t *testing.T) {
 	l.addProdWithServers(t, "control-plane-1")
 	fill := url.Values{"p_registry": {"r.example.com"}, "p_username": {"ci"}, "p_password": {secret}, "layer": {"cluster/prod"}, "do": {"preview"}}
 	p := l.submit(t, l.get(t, to, http.StatusOK), to, fill, http.StatusOK)
-	p.assertText(t, "r.example.com", "[secret]", "Add it to cluster prod", "password=@FILE")
+	p.assertText(t, "r.example.com", "[secret]", "Add to cluster prod", "password=@FILE")
 	if strings.Contains(p.source, secret) {
 		t.Error("the preview holds the password")
 	}
@@ -115,7 +115,7 @@ func TestRecipesAreFoundByWhatTheyAreFor(t *testing.T) {
 	p = l.get(t, "/recipes?search=RAID+mirror&version=v1.14.1", http.StatusOK)
 	p.assertText(t, "md RAID: mirror two disks")
 	p.assertNoText(t, "KubeSpan")
-	l.get(t, "/recipes?search=RAID+mirror&version=v1.13.0", http.StatusOK).assertText(t, "No recipe matches")
+	l.get(t, "/recipes?search=RAID+mirror&version=v1.13.0", http.StatusOK).assertText(t, "No matching recipes")
 	rows := strings.Count(l.get(t, "/recipes?group=gpu&export=csv", http.StatusOK).source, "nvidia-")
 	if rows < 3 {
 		t.Errorf("the sheet has %d recipes for GPUs", rows)
@@ -135,7 +135,7 @@ func TestARecipesExtensionsGoIntoASchematic(t *testing.T) {
 	must(t, err)
 	fill := url.Values{"layer": {"cluster/prod"}, "do": {"preview"}}
 	p := l.submit(t, l.get(t, to, http.StatusOK), to, fill, http.StatusOK)
-	p.assertText(t, "This needs a schematic. These servers have none", "siderolabs/nvidia-open-gpu-kernel-modules-lts", "create one")
+	p.assertText(t, "This requires a schematic, but these servers have none", "siderolabs/nvidia-open-gpu-kernel-modules-lts", "create one")
 	fill.Set("schematic", v.ID)
 	p = l.submit(t, p, to, fill, http.StatusOK)
 	p.assertText(t, "Added to schematic gpu")
@@ -156,17 +156,17 @@ func TestRecipesSchematicsAndRulesByClicks(t *testing.T) {
 	b.Type("#recipes-search", "private registry")
 	b.WaitUntil("other recipes are gone", "!document.body.innerText.includes('KubeSpan')")
 	b.WaitUntil("all that was typed is searched for", "location.search.includes('registry')") // a slow browser also searches for prefixes
-	b.ClickText("Access to a private registry")
+	b.ClickText("Private registry access")
 	b.Type("#recipe-p_registry", "r.example.com")
 	b.Type("#recipe-p_username", "ci")
-	b.ClickText("Show what it does")
+	b.ClickText("Preview changes")
 	b.WaitForText("It is missing: write the password of the user")
 	b.Type("#recipe-p_password", "open-sesame-4711")
-	b.ClickText("Show what it does")
-	b.WaitForText("What it does to cluster prod", "3 servers", "RegistryAuthConfig")
+	b.ClickText("Preview changes")
+	b.WaitForText("Preview of cluster prod", "3 servers", "RegistryAuthConfig")
 	b.WaitUntil("nothing is wrong any more", "!document.querySelector('#main > .notice') && !document.querySelector('.recipe-problem span')")
 	b.CheckAccessibility()
-	b.ClickText("Add it to cluster prod")
+	b.ClickText("Add to cluster prod")
 	b.WaitForText("Recipe registry-auth: cluster prod has registry-auth now")
 	if text := l.layerOf(t, patches.LayerRef{Scope: fleet.ScopeCluster, Owner: "prod"}).PatchText("registry-auth"); !strings.Contains(text, "open-sesame-4711") {
 		t.Errorf("the patch is\n%s", text)
@@ -180,15 +180,15 @@ func TestRecipesSchematicsAndRulesByClicks(t *testing.T) {
 	b.Type("#schematic-search", "iscsi")
 	b.ClickText("iscsi-tools")
 	b.WaitUntil("what is chosen stays in sight", "document.querySelector('[value=\"siderolabs/zfs\"]').offsetParent")
-	b.ClickText("Create the schematic")
-	b.WaitForText("Created schematic storage", "siderolabs/zfs", "siderolabs/iscsi-tools", "Has all")
+	b.ClickText("Create schematic")
+	b.WaitForText("Created schematic storage", "siderolabs/zfs", "siderolabs/iscsi-tools", "Compatible")
 
 	b.Navigate("/rules")
 	b.Type("#rule-match", "worker")
 	b.WaitForText("It matches 2 servers: worker-1, worker-2")
 	b.Type("#rule-labels", "tier=web")
-	b.WaitForText("They get: tier=web")
-	b.ClickText("Create the rule")
+	b.WaitForText("Effect: tier=web")
+	b.ClickText("Create rule")
 	b.WaitForText("Created the rule “worker”. It matches 2 servers")
 	b.CheckAccessibility()
 }

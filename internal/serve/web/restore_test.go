@@ -87,7 +87,7 @@ func TestARestoreTestIsRecordedAndDoesNotKeepTheKey(t *testing.T) {
 	l.runRestoreTests(t)
 
 	p := l.get(t, form, http.StatusOK)
-	assertErrorAt(t, l.submit(t, p, form, nil, http.StatusUnprocessableEntity), "restore-file", "Choose the file")
+	assertErrorAt(t, l.submit(t, p, form, nil, http.StatusUnprocessableEntity), "restore-file", "Choose the key file")
 	assertErrorAt(t, l.submit(t, p, form, url.Values{"text": {secret[:60]}}, http.StatusUnprocessableEntity), "restore-text", "incomplete")
 	assertErrorAt(t, l.upload(t, form, []byte(other), url.Values{"text": {secret}}, http.StatusUnprocessableEntity), "restore-file", "does not open the backup")
 	assertErrorAt(t, l.upload(t, form, make([]byte, 1<<20), nil, http.StatusUnprocessableEntity), "restore-file", "too large")
@@ -127,11 +127,11 @@ func TestAnInterruptedRestoreTestLeavesNothing(t *testing.T) {
 	<-asked
 	snapshot, err := os.ReadFile(decrypted)
 	must(t, err)
-	l.submit(t, form, l.at+"/restore-test", url.Values{"text": {secret}}, http.StatusOK).assertText(t, "Running", "prod.tar.age is whole")
+	l.submit(t, form, l.at+"/restore-test", url.Values{"text": {secret}}, http.StatusOK).assertText(t, "Running", "prod.tar.age is intact")
 	l.assertNotKept(t, secret)
 	stop()
 	assertDeleted("a shutdown")
-	l.get(t, l.at+"/restore-test/last", http.StatusOK).assertText(t, "Interrupted", "Test a restore…")
+	l.get(t, l.at+"/restore-test/last", http.StatusOK).assertText(t, "Interrupted", "Test restore…")
 
 	must(t, os.MkdirAll(filepath.Dir(decrypted), 0o700))
 	must(t, os.WriteFile(decrypted, snapshot, 0o600)) // as a killed manager leaves it

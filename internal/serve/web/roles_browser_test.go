@@ -31,15 +31,15 @@ func TestEachRoleInABrowser(t *testing.T) {
 	b.WaitForText("Keyboard shortcuts")
 
 	l.loginAs(t, "rita", l.binding(t, reader, "")).switchTo(b, stopped)
-	b.WaitForText("“Retry”: This needs the role operator. Ask otto or admin.")
+	b.WaitForText("“Retry”: This requires the role operator. Ask otto or admin.")
 	b.Navigate("/servers")
 	b.SendKeys("jx") // a reader's rows have no checkbox
 	b.Navigate("/clusters/prod/delete")
-	b.WaitForText("Not allowed", "This needs the role administrator in cluster prod, and rita is reader everywhere", "Ask somebody who has it: admin")
+	b.WaitForText("Permission denied", "This requires the role administrator in cluster prod, and rita is reader everywhere", "Ask a user with that role: admin")
 
 	otto.switchTo(b, "/operations/"+l.operationsOf(t, "server-1")[0].ID)
 	b.ClickText("Cancel")
-	b.ClickText("Cancel it now")
+	b.ClickText("Cancel operation")
 	b.WaitUntil("the operation is cancelled", `!document.getElementById("panel-cancel")`)
 
 	l.loginAs(t, "ada", l.binding(t, administrator, "prod")).switchTo(b, "/clusters/prod/settings")
@@ -47,6 +47,6 @@ func TestEachRoleInABrowser(t *testing.T) {
 	b.WaitUntil("the gate is listed", `!!document.getElementById("gate-nodes")`)
 
 	l.loginAs(t, "sara", l.binding(t, allRights, "")).switchTo(b, "/clusters/prod/backups")
-	b.WaitForText("A snapshot of your own")
+	b.WaitForText("Snapshot file")
 	b.AssertNoErrors()
 }

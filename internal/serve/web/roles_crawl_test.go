@@ -38,13 +38,13 @@ func TestPagesOfferOnlyWhatTheViewerMayDo(t *testing.T) {
 		says   []string
 	}{
 		{"no-role", nil, []string{"POST /logout"}, []string{"You have no role yet", "Ask an administrator for one"}},
-		{"reader", []role{{reader, ""}}, []string{"GET /accounts", "GET /servers/{ref}/logs"}, []string{"“Retry”: This needs the role operator. Ask ", "You cannot answer."}},
-		{"reader-of-one", []role{{reader, "big"}}, []string{"GET /clusters/{ref}/backups"}, []string{"This needs the role operator. Ask "}},
+		{"reader", []role{{reader, ""}}, []string{"GET /accounts", "GET /servers/{ref}/logs"}, []string{"“Retry”: This requires the role operator. Ask ", "You cannot respond."}},
+		{"reader-of-one", []role{{reader, "big"}}, []string{"GET /clusters/{ref}/backups"}, []string{"This requires the role operator. Ask "}},
 		{"operator", []role{{operator, ""}}, []string{retry, answer, reboot, draft, "POST /servers/sync"}, []string{"You cannot publish it."}},
 		{"operator-of-one", []role{{operator, "prod"}}, []string{retry, answer, "GET /apply"}, nil},
-		{"reader-and-operator-of-one", []role{{reader, ""}, {operator, "prod"}}, []string{retry, "GET /accounts"}, []string{"This needs the role operator. Ask "}},
-		{"administrator", []role{{administrator, ""}}, []string{change, "POST /accounts", "GET /clusters/{ref}/delete"}, []string{"a secret that you cannot see"}},
-		{"administrator-of-one", []role{{administrator, "fabric"}}, []string{change, draft, "POST /rules"}, []string{"Publish: show what changes"}},
+		{"reader-and-operator-of-one", []role{{reader, ""}, {operator, "prod"}}, []string{retry, "GET /accounts"}, []string{"This requires the role operator. Ask "}},
+		{"administrator", []role{{administrator, ""}}, []string{change, "POST /accounts", "GET /clusters/{ref}/delete"}, []string{"a redacted value that you cannot view"}},
+		{"administrator-of-one", []role{{administrator, "fabric"}}, []string{change, draft, "POST /rules"}, []string{"Review and publish"}},
 		{"secrets-of-one", []role{{allRights, "big"}}, []string{download, "GET /clusters/{ref}/backup-plan"}, nil},
 		{"secrets", []role{{allRights, ""}}, []string{download, "POST /configs/{ref}/secrets"}, nil},
 	} {

@@ -206,12 +206,12 @@ func TestAnOperatorWritesDraftsAndAnAdministratorPublishes(t *testing.T) {
 	otto, ada := l.loginAs(t, "otto", l.binding(t, operator, "fabric")), l.loginAs(t, "ada", l.binding(t, administrator, "fabric"))
 
 	plan := otto.submit(t, otto.get(t, at+"/edit", http.StatusOK), at+"/plan", url.Values{"name": {"sysctls"}, "text": {sysctls}}, http.StatusOK)
-	plan.assertText(t, "Save as a draft", "You cannot publish it. This needs the role administrator. Ask ada or admin.")
-	plan.assertNoText(t, "Save for", "Try it on this node")
+	plan.assertText(t, "Save as draft", "You cannot publish it. This requires the role administrator. Ask ada or admin.")
+	plan.assertNoText(t, "Save for", "Apply in try mode")
 	ada.get(t, plan.path, http.StatusOK).assertNoText(t, "vm.max_map_count") // a stored form is its sender's
 	r, err := otto.browser.PostForm(l.server.URL+at+"/draft", defaultFormValues(plan.form(t, at+"/save")))
-	otto.readPage(t, r, err, http.StatusOK).assertText(t, "There is a draft", "Ask ada or admin.")
-	ada.get(t, at, http.StatusOK).assertText(t, "Publish: show what changes")
+	otto.readPage(t, r, err, http.StatusOK).assertText(t, "Unpublished draft", "Ask ada or admin.")
+	ada.get(t, at, http.StatusOK).assertText(t, "Review and publish")
 }
 
 // The stored form that shows the secrets of one layer must not open those of another.
@@ -258,14 +258,14 @@ func TestTheWizardAssignsNothingForAnOperator(t *testing.T) {
 	_, err := l.store.Assign(t.Context(), s.ID, fleet.Assignment{ClusterID: l.binding(t, reader, "empty").ClusterID, Role: fleet.Worker})
 	must(t, err)
 	plan := otto.submit(t, otto.get(t, "/install", http.StatusOK), "/install/prepare", oneValue("server", s.ID), http.StatusOK)
-	plan.assertText(t, "You cannot choose a disk that holds data.")
+	plan.assertText(t, "You cannot choose a disk that contains data.")
 	plan.assertNoText(t, "Overwrite without asking")
 
 	ada := l.loginAs(t, "ada", l.binding(t, operator, ""), l.binding(t, administrator, "prod"))
 	for _, form := range []url.Values{{"target": {"prod"}}, {"name": {"mine"}, "role-" + s.ID: {"controlplane"}}} {
 		form.Set("server", s.ID)
 		r, err := ada.browser.PostForm(l.server.URL+"/install/prepare", form)
-		ada.readPage(t, r, err, http.StatusForbidden).assertText(t, "his needs the role administrator")
+		ada.readPage(t, r, err, http.StatusForbidden).assertText(t, "his requires the role administrator")
 	}
 }
 
@@ -275,20 +275,20 @@ func TestAnOperatorIsNotOfferedWhatNeedsMoreThanItsRoute(t *testing.T) {
 	l := newLab(t)
 	l.populate(t)
 	otto := l.loginAs(t, "otto", l.binding(t, reader, ""), l.binding(t, operator, "empty"))
-	otto.get(t, "/install", http.StatusOK).assertText(t, "1 question") // of prod: the top bar sees more than the page
-	otto.get(t, "/", http.StatusOK).assertText(t, "Show the question")
+	otto.get(t, "/install", http.StatusOK).assertText(t, "1 needs input") // of prod: the top bar sees more than the page
+	otto.get(t, "/", http.StatusOK).assertText(t, "View prompt")
 
-	otto.get(t, "/clusters/empty/backup", http.StatusOK).assertText(t, "Its backups must be set up first.")
+	otto.get(t, "/clusters/empty/backup", http.StatusOK).assertText(t, "Set up backups first.")
 	r, err := otto.browser.PostForm(l.server.URL+"/clusters/empty/backup", oneValue("where", "disk"))
 	otto.readPage(t, r, err, http.StatusForbidden)
 
-	const prune = "Delete Kubernetes objects"
+	const prune = "Prune obsolete objects"
 	l.get(t, "/clusters/empty/kubernetes", http.StatusOK).assertText(t, prune)
 	otto.get(t, "/clusters/empty/kubernetes", http.StatusOK).assertNoText(t, prune)
 
 	op := l.addOperation(t, fleet.Operation{Kind: "cluster.rotate-ca", ClusterID: otto.Roles[1].ClusterID}, failedChange())
 	p := otto.get(t, "/operations/"+op.ID, http.StatusOK)
-	if p.assertText(t, "“Retry”: This needs the role administrator. Ask admin."); p.hasForm("/operations/" + op.ID + "/retry") {
+	if p.assertText(t, "“Retry”: This requires the role administrator. Ask admin."); p.hasForm("/operations/" + op.ID + "/retry") {
 		t.Error("an operator can press Retry of an administrator's operation")
 	}
 }

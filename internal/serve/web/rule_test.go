@@ -18,7 +18,7 @@ func TestARuleListsItsServersBeforeAndAfterSaving(t *testing.T) {
 	p.assertText(t, "No rules yet")
 	r, err := l.browser.Get(l.server.URL + "/rules?match=db&labels=tier%3Ddatabase&taints=dedicated%3Ddb")
 	p = l.readPage(t, r, err, http.StatusOK)
-	p.assertText(t, "It matches 1 server : db-1", "They get: tier=database, dedicated=db:NoSchedule", "rule create --match db --label tier=database --taint dedicated=db:NoSchedule")
+	p.assertText(t, "It matches 1 server : db-1", "Effect: tier=database, dedicated=db:NoSchedule", "rule create --match db --label tier=database --taint dedicated=db:NoSchedule")
 
 	if all, err := l.store.Rules(t.Context(), ""); err != nil || len(all) != 0 {
 		t.Fatalf("looking has made rules: %v, %v", all, err)
@@ -105,15 +105,15 @@ func TestARuleIsSwitchedAfterALookAtItsServers(t *testing.T) {
 		}
 	}
 
-	l.get(t, "/rules", http.StatusOK).assertText(t, "Switched off", "Switch on…", "db-1")
+	l.get(t, "/rules", http.StatusOK).assertText(t, "Disabled", "Enable…", "db-1")
 	l.submit(t, l.get(t, at, http.StatusOK), at, oneValue("labels", "tier=sql"), http.StatusOK)
 	p := l.get(t, at+"/on", http.StatusOK)
-	p.assertText(t, "db-1: no change until installed or taken over", "rule on db --dry-run")
+	p.assertText(t, "db-1: no change until installed or adopted", "rule enable db --dry-run")
 	wantOff(true)
 
 	l.submit(t, p, at+"/on", nil, http.StatusOK).assertText(t, "Switched on the rule “db”")
 	wantOff(false)
-	l.get(t, at, http.StatusOK).assertText(t, "Switch off…")
+	l.get(t, at, http.StatusOK).assertText(t, "Disable…")
 	l.submit(t, l.get(t, at+"/off", http.StatusOK), at+"/off", nil, http.StatusOK)
 	wantOff(true)
 }

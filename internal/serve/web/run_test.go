@@ -40,7 +40,7 @@ func TestARunOfSeveralServersKeepsItsPage(t *testing.T) {
 
 	p := l.get(t, address, http.StatusOK)
 	p.assertText(t, "Drain prod-w-2 and prod-w-3", "1 of 2 done", "The API does not answer")
-	p.assertNoText(t, "What comes next")
+	p.assertNoText(t, "Next steps")
 	if p = l.submit(t, p, "/operations/"+second.ID+"/retry", nil, http.StatusOK); p.path != address {
 		t.Errorf("the retry led to %s", p.path)
 	}
@@ -96,7 +96,7 @@ func TestAChildsQuestionIsAnsweredOnThePageOfItsRollout(t *testing.T) {
 		t.Errorf("the drawer is %s", drawer)
 	}
 	p := l.get(t, address, http.StatusOK)
-	p.assertText(t, "Asks you", "2 pods cannot leave", "shop/db-0", "kubectl -n shop edit pdb checkout", "Do not continue", "The upgrade ends here.")
+	p.assertText(t, "Needs input", "2 pods cannot leave", "shop/db-0", "kubectl -n shop edit pdb checkout", "Do not continue", "The upgrade ends here.")
 	p.assertNoText(t, "give-up")
 	if p = l.submit(t, p, "/operations/"+child+"/answer", oneValue("answer", "leave"), http.StatusOK); p.path != address {
 		t.Errorf("the answer led to %s", p.path)
@@ -110,7 +110,7 @@ func TestAChildsQuestionIsAnsweredOnThePageOfItsRollout(t *testing.T) {
 	l.updateOperation(t, child, workflow.Change{State: fleet.Asking, Question: old, Release: true})
 	l.get(t, address, http.StatusOK).assertText(t, "2 pods cannot leave", "Give up")
 
-	l.submit(t, p, address+"/leave-out", oneValue("node", "web-4"), http.StatusOK).assertText(t, "Skipped: admin wanted that")
+	l.submit(t, p, address+"/leave-out", oneValue("node", "web-4"), http.StatusOK).assertText(t, "Skipped: requested by admin")
 	l.submit(t, p, address+"/pause", nil, http.StatusOK).assertText(t, "admin paused it", "Resume")
 }
 
@@ -137,7 +137,7 @@ func TestOnlyADiskWithDataNeedsItsSerialTyped(t *testing.T) {
 	q.Disks[0].Disk.Talos, q.Disks[0].Disk.Partitions = &fleet.ExistingTalos{}, []fleet.Partition{{Label: "EFI", FSType: "vfat"}, {Label: "META"}}
 	l.updateOperation(t, id, workflow.Change{State: fleet.Asking, Question: q, Release: true})
 	p := l.get(t, "/operations/"+id, http.StatusOK)
-	p.assertNoText(t, "Type the serial number", "All of it is lost")
+	p.assertNoText(t, "Type the serial number", "Will be deleted")
 	if !strings.Contains(p.source, `name="answer" value="S64GNX0T123 S64GNX0T456"`) {
 		t.Error("no button has the answer")
 	}
@@ -158,7 +158,7 @@ func TestAKubernetesUpgradeContinuesAfterTheUpgradeOfANode(t *testing.T) {
 
 	talos := l.addOperation(t, fleet.Operation{Kind: verb.Upgrade.Kind, ServerID: nodes[1].ID, ClusterID: c.ID}, succeeded())
 	p = l.get(t, page.RunURL(talos), http.StatusOK)
-	p.assertText(t, "Continue the upgrade", "Roll back Talos of prod-w-2…")
+	p.assertText(t, "Resume upgrade", "Roll back Talos of prod-w-2…")
 	if p = l.submit(t, p, page.RunURL(kubernetes)+"/retry", nil, http.StatusOK); p.path != page.RunURL(kubernetes) {
 		t.Errorf("continuing led to %s", p.path)
 	}

@@ -61,7 +61,7 @@ func TestExtensionsAreFilteredAndPickedWithoutJavaScript(t *testing.T) {
 	fill.Set("do", "save")
 	fill["extension"] = []string{"siderolabs/zfs", "siderolabs/iscsi-tools"}
 	p = l.submit(t, p, "/schematics", fill, http.StatusOK)
-	p.assertText(t, "Created schematic storage", "siderolabs/iscsi-tools", "-console", "Has all", "metal-installer/", "No cluster or server uses it")
+	p.assertText(t, "Created schematic storage", "siderolabs/iscsi-tools", "-console", "Compatible", "metal-installer/", "No cluster or server uses it")
 	if c := l.schematicParts(t, "storage"); !slices.Equal(c.Extensions, []string{"siderolabs/iscsi-tools", "siderolabs/zfs"}) || !slices.Equal(c.KernelArgs, []string{"quiet", "-console"}) {
 		t.Errorf("it is %+v", c)
 	}
@@ -90,14 +90,14 @@ func TestASchematicIsChangedAndWhatTheFormDoesNotShowStays(t *testing.T) {
 	at := "/schematics/" + v.ID
 	first := l.get(t, at+"/edit", http.StatusOK)
 	p := l.submit(t, first, at, url.Values{"extension": {"siderolabs/zfs"}, "bootloader": {"grub"}, "do": {"save"}}, http.StatusOK)
-	p.assertText(t, "Changed schematic storage", "siderolabs/zfs", "META key 12", "grub")
+	p.assertText(t, "Updated schematic storage", "siderolabs/zfs", "META key 12", "grub")
 	c := l.schematicParts(t, "storage")
 	if !slices.Equal(c.Extensions, []string{"siderolabs/zfs"}) || len(c.Meta) != 1 || c.Bootloader != "grub" {
 		t.Errorf("it is %+v", c)
 	}
 
 	// Another user changed it after the page was loaded.
-	l.submit(t, first, at, url.Values{"extension": {"siderolabs/drbd"}, "do": {"save"}}, http.StatusConflict).assertText(t, "was changed meanwhile")
+	l.submit(t, first, at, url.Values{"extension": {"siderolabs/drbd"}, "do": {"save"}}, http.StatusConflict).assertText(t, "was modified concurrently")
 	p = l.submit(t, l.get(t, at+"/edit?as=yaml", http.StatusOK), at, url.Values{"yaml": {"customization: {extraKernelArgs: [quiet]}"}, "do": {"save"}}, http.StatusOK)
 	p.assertText(t, "quiet")
 	p.assertNoText(t, "siderolabs/zfs")
@@ -126,7 +126,7 @@ func TestASchematicInUseIsNotDeleted(t *testing.T) {
 	_, err = l.app.Manager.UpdateCluster(t.Context(), "admin", c.ID, client.ClusterChange{Schematic: ptr("")})
 	must(t, err)
 	p = l.get(t, "/schematics/"+v.ID, http.StatusOK)
-	l.submit(t, p, "/schematics/"+v.ID+"/delete", oneValue("confirm", "storag"), http.StatusUnprocessableEntity).assertText(t, "name was not typed")
+	l.submit(t, p, "/schematics/"+v.ID+"/delete", oneValue("confirm", "storag"), http.StatusUnprocessableEntity).assertText(t, "confirmation required")
 	l.submit(t, p, "/schematics/"+v.ID+"/delete", oneValue("confirm", "storage"), http.StatusOK).assertText(t, "Deleted schematic storage")
 	if l.hasSchematic(t, "storage") {
 		t.Error("it is still there")

@@ -54,7 +54,7 @@ func TestSearchFindsWhateverHasAName(t *testing.T) {
 		}
 	}
 
-	l.get(t, "/search?q=zzz", http.StatusOK).assertText(t, "Nothing found for “zzz”")
+	l.get(t, "/search?q=zzz", http.StatusOK).assertText(t, "No results for “zzz”")
 	csv := l.get(t, "/search?q=server-4&export=csv", http.StatusOK).source
 	if !strings.Contains(csv, "Servers,server-4,") {
 		t.Errorf("the export is\n%s", csv)
@@ -115,7 +115,7 @@ func TestAnExactServerNameMatchComesFirst(t *testing.T) {
 			break
 		}
 	}
-	l.get(t, "/search?q=db-1", http.StatusOK).assertText(t, "All 21 servers like this")
+	l.get(t, "/search?q=db-1", http.StatusOK).assertText(t, "All 21 matching servers")
 }
 
 // The palette searches on every keystroke, so it shows only a few results even among 5,000 servers.
@@ -129,7 +129,7 @@ func TestThePaletteLimitsItsResults(t *testing.T) {
 	defer r.Body.Close()
 	body, err := io.ReadAll(r.Body)
 	must(t, err)
-	if n := strings.Count(string(body), `role="option"`); r.StatusCode != http.StatusOK || n != 9 || !strings.Contains(string(body), "All 5000 servers like this") {
+	if n := strings.Count(string(body), `role="option"`); r.StatusCode != http.StatusOK || n != 9 || !strings.Contains(string(body), "All 5000 matching servers") {
 		t.Errorf("%s: %d options:\n%s", r.Status, n, body)
 	}
 	if len(body) > 30_000 {
@@ -232,7 +232,7 @@ func TestSearchStartsOnlyWhatTheUserSpelledOut(t *testing.T) {
 		"pods": false, "pods server-3": false, "cordon": false, "cordon server-": false, "cord server-3": false, "server-3": false,
 	} {
 		p := l.get(t, "/search?"+url.Values{"q": {words}}.Encode(), http.StatusOK)
-		if p.hasForm(cordon) != starts || !starts && strings.Contains(p.source, "Starts at once") {
+		if p.hasForm(cordon) != starts || !starts && strings.Contains(p.source, "Starts immediately") {
 			t.Errorf("%q: want an immediate start to be %v", words, starts)
 		}
 	}
@@ -268,10 +268,10 @@ func TestSearchAnswersWhyWithTheCause(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	c := l.populateRunning(t)
-	if title, _ := l.firstHit(t, "why is server-0 red?"); !strings.Contains(title, "Free") {
+	if title, _ := l.firstHit(t, "why is server-0 red?"); !strings.Contains(title, "Unassigned") {
 		t.Errorf("a server without a cause: %q", title)
 	}
-	if title, to := l.firstHit(t, "why is node-3 red"); !strings.Contains(title, "The install of server-3 stopped") || to != "/clusters/"+c.ID {
+	if title, to := l.firstHit(t, "why is node-3 red"); !strings.Contains(title, "The install of server-3 failed") || to != "/clusters/"+c.ID {
 		t.Errorf("a stopped install: %q at %s", title, to)
 	}
 	node := l.serverNamed(t, "server-3")
@@ -280,5 +280,25 @@ func TestSearchAnswersWhyWithTheCause(t *testing.T) {
 	p.assertText(t, "has been cordoned since", "Uncordon")
 	if strings.Contains(p.source, `action="/servers/`) {
 		t.Error("a remedy starts on a node that the query does not name")
+	}
+}
+
+func TestPaletteFindsCurrentAndFormerTerms(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	for want, queries := range map[string][]string{
+		"/people":                  {"users", "rbac", "people"},
+		"/accounts":                {"providers", "orphaned resources", "rate limits", "accounts", "leftovers", "budgets"},
+		"/profile":                 {"2fa", "second factor", "your login"},
+		"/modernise":               {"migrate", "update old patches"},
+		"/clusters/adopt":          {"adopt", "import", "take over"},
+		"/servers?cluster=none":    {"unassigned servers", "free servers"},
+		"/operations?state=asking": {"needs input", "questions"},
+	} {
+		for _, words := range queries {
+			if !l.get(t, "/search?"+url.Values{"q": {words}}.Encode(), http.StatusOK).linksTo(want) {
+				t.Errorf("%q does not find %s", words, want)
+			}
+		}
 	}
 }

@@ -103,12 +103,12 @@ func TestAnUnsavedEditStaysWithItsRole(t *testing.T) {
 	for _, role := range []string{"worker", "controlplane"} {
 		text := "machine:\n  sysctls:\n    kernel.domainname: " + role + "\n"
 		p := l.get(t, at+"/edit?role="+role, http.StatusOK)
-		p.assertNoText(t, "not saved yet")
+		p.assertNoText(t, "unsaved changes")
 		l.submitForm(t, p, "patch-form", at+"/plan?role="+role, url.Values{"name": {"domain"}, "text": {text}})
 	}
 	for _, role := range []string{"worker", "controlplane"} {
 		p := l.get(t, at+"/edit?role="+role, http.StatusOK)
-		p.assertText(t, "not saved yet")
+		p.assertText(t, "unsaved changes")
 		if !strings.Contains(p.source, "domainname: "+role) {
 			t.Errorf("what was written for a %s is gone", role)
 		}
@@ -167,7 +167,7 @@ func TestAPlanHasAnAddress(t *testing.T) {
 	l.browser = mine
 
 	back := l.get(t, at+"/edit", http.StatusOK) // the browser's back button
-	back.assertText(t, "What you wrote here is not saved yet")
+	back.assertText(t, "You have unsaved changes")
 	if typed := defaultFormValues(back.form(t, at+"/plan")); typed.Get("name") != "logs" || !strings.Contains(typed.Get("text"), "swappiness") {
 		t.Errorf("back at the editor, what was typed is gone: %v", typed)
 	}
@@ -186,9 +186,9 @@ func TestAPlanHasAnAddress(t *testing.T) {
 	r, err = l.browser.Do(save)
 	l.readPage(t, r, err, http.StatusOK).assertText(t, "Saved: Add patch logs")
 	after := l.get(t, p.path, http.StatusOK)
-	after.assertText(t, "This plan is gone: the change is saved")
+	after.assertText(t, "This plan has expired: the change was saved")
 	if after.path != at {
 		t.Errorf("going back leads to %s", after.path)
 	}
-	l.get(t, at+"/edit", http.StatusOK).assertNoText(t, "not saved yet")
+	l.get(t, at+"/edit", http.StatusOK).assertNoText(t, "unsaved changes")
 }

@@ -25,14 +25,14 @@ func TestABadUUIDOffersASupportMailOrAnOverride(t *testing.T) {
 	override := func(uuid string, want int) *parsedPage {
 		return l.submitServerAction(t, "board-1", "override-uuid", oneValue("uuid", uuid), want)
 	}
-	l.get(t, "/servers/board-1", http.StatusOK).assertText(t, "Ask Hetzner for a proper one", "We need to have a proper UUID")
+	l.get(t, "/servers/board-1", http.StatusOK).assertText(t, "Request a valid one from Hetzner", "We need to have a proper UUID")
 	override("11111111-1111-1111-1111-111111111111", http.StatusPreconditionFailed).assertText(t, "is mostly one character")
 
 	const uuid = "5d3c1d7c-3a0f-4b5e-9c1e-0f6a2f2f8a11"
 	p := override(uuid, http.StatusOK)
-	p.assertText(t, "The next install gives Talos UUID "+uuid, "in place of the board’s")
-	p.assertNoText(t, "Ask Hetzner for a proper one")
-	override("", http.StatusOK).assertText(t, "leaves Talos the UUID of the board")
+	p.assertText(t, "The next install uses UUID "+uuid, "replaces the mainboard’s")
+	p.assertNoText(t, "Request a valid one from Hetzner")
+	override("", http.StatusOK).assertText(t, "uses the mainboard’s UUID")
 }
 
 func TestAServerActionThatStartsAnOperationLeadsToItsRun(t *testing.T) {
@@ -103,7 +103,7 @@ func TestANodeGetsASchematicAndConfigOfItsOwn(t *testing.T) {
 	contents := fleet.Contents{Patches: []fleet.Patch{{Name: "all", Text: "machine: {certSANs: [db.example.com]}"}}}
 	config, err := l.store.CreateConfig(t.Context(), fleet.Config{Name: "db", Contents: contents}, "admin")
 	must(t, err)
-	l.submitServerAction(t, "tab-node-1", "assign", oneValue("config", config.ID), http.StatusOK).assertText(t, "does not run the saved settings")
+	l.submitServerAction(t, "tab-node-1", "assign", oneValue("config", config.ID), http.StatusOK).assertText(t, "does not run the saved machine config")
 }
 
 func TestAManualServerIsProbedMovedAndRemoved(t *testing.T) {
@@ -111,16 +111,16 @@ func TestAManualServerIsProbedMovedAndRemoved(t *testing.T) {
 	l := newLab(t)
 	l.seedServerPages(t)
 	page := "/servers/" + l.serverNamed(t, "rack-70").ID
-	l.get(t, page+"/rescue", http.StatusOK).assertNoText(t, "by force") // only a person can restart it
+	l.get(t, page+"/rescue", http.StatusOK).assertNoText(t, "hard-reset") // only a person can restart it
 	l.submitServerAction(t, "rack-70", "probe", nil, http.StatusOK).assertText(t, "192.0.2.70", "rescue system")
 
 	p := l.submitServerAction(t, "rack-70", "move", oneValue("address", "rack-70.example.com"), http.StatusUnprocessableEntity)
 	if p.assertText(t, "is not an IP address"); defaultFormValues(p.form(t, page+"/move")).Get("address") != "rack-70.example.com" {
 		t.Error("what was typed is gone")
 	}
-	l.submit(t, p, page+"/move", oneValue("address", "192.0.2.71"), http.StatusOK).assertText(t, "rack-70 is reached at 192.0.2.71:22 now", "SSH at 192.0.2.71:22")
+	l.submit(t, p, page+"/move", oneValue("address", "192.0.2.71"), http.StatusOK).assertText(t, "rack-70 now uses the address 192.0.2.71:22", "SSH at 192.0.2.71:22")
 
-	l.submitServerAction(t, "rack-70", "remove", oneValue("confirm", "rack-7"), http.StatusUnprocessableEntity).assertText(t, "its name was not typed")
+	l.submitServerAction(t, "rack-70", "remove", oneValue("confirm", "rack-7"), http.StatusUnprocessableEntity).assertText(t, "confirmation required")
 	if p = l.submitServerAction(t, "rack-70", "remove", oneValue("confirm", "rack-70"), http.StatusOK); p.path != "/servers" {
 		t.Errorf("led to %s", p.path)
 	}
@@ -137,10 +137,10 @@ func TestOnlyANodeIsReleasedByItsName(t *testing.T) {
 	must(t, err)
 	must(t, l.store.MarkBootstrapped(t.Context(), s.Assignment.ClusterID, time.Now()))
 
-	l.submitServerAction(t, s.Name, "release", oneValue("confirm", "tab-node-2"), http.StatusUnprocessableEntity).assertText(t, "its name was not typed")
-	l.submitServerAction(t, s.Name, "release", oneValue("confirm", s.Name), http.StatusPreconditionFailed).assertText(t, "etcd counts it as a member until it leaves")
-	l.submitServerAction(t, s.Name, "release", url.Values{"confirm": {s.Name}, "force": {"true"}}, http.StatusOK).assertText(t, "tab-node-1 belongs to no cluster now")
-	l.submitServerAction(t, "used-1", "release", nil, http.StatusOK).assertText(t, "used-1 belongs to no cluster now")
+	l.submitServerAction(t, s.Name, "release", oneValue("confirm", "tab-node-2"), http.StatusUnprocessableEntity).assertText(t, "confirmation required")
+	l.submitServerAction(t, s.Name, "release", oneValue("confirm", s.Name), http.StatusPreconditionFailed).assertText(t, "it remains an etcd member until it leaves")
+	l.submitServerAction(t, s.Name, "release", url.Values{"confirm": {s.Name}, "force": {"true"}}, http.StatusOK).assertText(t, "tab-node-1 is now unassigned")
+	l.submitServerAction(t, "used-1", "release", nil, http.StatusOK).assertText(t, "used-1 is now unassigned")
 }
 
 func TestEveryLinkOfAServersMenuOpensAPage(t *testing.T) {
@@ -173,7 +173,7 @@ func TestAConfigOnTrialIsKeptFromTheServersPage(t *testing.T) {
 
 	must(t, l.app.Operations.RecordTrial(t.Context(), s.ID, operation.Trial{Until: time.Now().Add(time.Hour), Patch: "swap", Layer: "cluster/prod"}))
 	p := l.get(t, page, http.StatusOK)
-	p.assertText(t, "used-1 tries patch swap of cluster/prod", "Take it back now")
+	p.assertText(t, "used-1 runs patch swap of cluster/prod in try mode", "Revert now")
 	l.submit(t, p, page+"/keep", nil, http.StatusOK)
 	if all := l.operationsOf(t, s.Name); len(all) != 1 || all[0].Kind != "server.keep" {
 		t.Errorf("operations %+v", all)

@@ -36,8 +36,8 @@ func TestDisksAreDrawnWithWhatIsOnThem(t *testing.T) {
 		stretches int
 		says      []string
 	}{
-		"nvme0n1": {4, []string{"install disk", "RAID md1", "EFI", "member of RAID md0", "boot loaders EFI/BOOT EFI/debian", "S64GNX0T", "What an install takes from it", "RAID array md1 raid1, 1 of its members missing already"}},
-		"nvme1n1": {4, []string{"What an install changes on it", "RAID array md0 raid1 loses a member: it is degraded", "its data is lost"}},
+		"nvme0n1": {4, []string{"install disk", "RAID md1", "EFI", "member of RAID md0", "boot loaders EFI/BOOT EFI/debian", "S64GNX0T", "Deleted by an install", "RAID array md1 raid1, 1 of its members missing already"}},
+		"nvme1n1": {4, []string{"Changed by an install", "RAID array md0 raid1 loses a member: it is degraded", "its data is lost"}},
 		"sda":     {4, []string{"EPHEMERAL", "Talos of node node-of-somebody in cluster elsewhere (https://10.9.8.7:6443)", "has a boot sector", "META on partition 2", "are hidden; nothing of it is lost"}},
 		"sdb":     {4, []string{"LVM vg0", "LUKS 7d1f", "ZFS tank", "Ceph osd.3", "ceph_bluestore on sdb4"}},
 		"sdc":     {1, []string{"blank", "EPHEMERAL disk", "On it: Blank"}},
@@ -65,9 +65,9 @@ func TestDisksAreDrawnWithWhatIsOnThem(t *testing.T) {
 		}
 	}
 
-	p.assertText(t, "An install writes Talos to nvme0n1", "does not allow this: it asks", "The rescue system of server used-1 lacks mdadm. To continue, log in to it (talos-manager server ssh used-1) and install the missing programs", "Arrays, volumes and pools")
+	p.assertText(t, "An install writes Talos to nvme0n1", "does not allow this: needs confirmation", "The rescue system of server used-1 lacks mdadm. To continue, log in to it (talos-manager server ssh used-1) and install the missing programs", "Arrays, volumes and pools")
 	overview := l.get(t, "/servers/used-1", http.StatusOK)
-	overview.assertText(t, "Found changed", "was replaced by naa.02", "Talos ran here by UUID 4c4c4544-0051-3610-8052-b4c04f4a9999", "this boot came from it", "off by 1 min 35 s")
+	overview.assertText(t, "Detected changes", "was replaced by naa.02", "Talos last ran with UUID 4c4c4544-0051-3610-8052-b4c04f4a9999", "current boot", "off by 1 min 35 s")
 	overview.assertNoText(t, "perl")
 	if strings.Contains(textOf(p.byID("disk-sdc")), "What an install") {
 		t.Error("a disk that an install leaves alone has a fate")
@@ -88,7 +88,7 @@ func TestAMachineConfigSaysWhoSetEachLineAndHoldsNoSecret(t *testing.T) {
 	page := "/servers/" + s.ID + "/config"
 	p := l.get(t, page, http.StatusOK)
 	p.assertText(t, "Talos and the cluster", `cluster tabs, patch "sysctls"`, `server tab-node-1, patch "own"`, "talos-manager: hostname", "262144", "net.core.somaxconn", "username: me",
-		"ada", "it is the loader", "There is a draft. It is not used yet", "built in", "server tab-node-1", "machine-config explain tab-node-1")
+		"ada", "it is the loader", "There is an unpublished draft", "built in", "server tab-node-1", "machine-config explain tab-node-1")
 	if strings.Contains(p.source, "hunter2hunter2") {
 		t.Error("the password of a patch is shown")
 	}
@@ -112,7 +112,7 @@ func TestAMachineConfigSaysWhoSetEachLineAndHoldsNoSecret(t *testing.T) {
 		t.Error("the export lacks who set a line")
 	}
 	silent := l.get(t, page+"?running=true", http.StatusOK)
-	silent.assertText(t, "The node did not say what it runs", "Below is the saved config", "net.core.somaxconn")
+	silent.assertText(t, "Cannot read the running config", "Below is the saved config", "net.core.somaxconn")
 
 	r, err := l.browser.PostForm(l.server.URL+"/servers/"+s.ID+"/machine-config", nil)
 	file := l.readPage(t, r, err, http.StatusOK)
@@ -126,7 +126,7 @@ func TestAConfigThatCannotBeMadeSaysWhyAndWhatToDo(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.populate(t)
-	l.get(t, "/servers/server-1/config", http.StatusOK).assertText(t, "The machine config has an error", "cannot be installed until you correct this")
+	l.get(t, "/servers/server-1/config", http.StatusOK).assertText(t, "Invalid machine config", "cannot install the server until you fix this")
 	l.get(t, "/servers/server-0/config", http.StatusOK).assertText(t, "No machine config yet")
 }
 
@@ -148,7 +148,7 @@ func TestAServersOwnPatchAndVariablesAreChangedOnItsPage(t *testing.T) {
 	l.submit(t, get(), at+"/patch", oneValue("patch", patch+"    vm.dirty_ratio: \"5\"\n"), http.StatusOK)
 	l.submit(t, stale, at+"/patch", oneValue("patch", patch), http.StatusConflict)
 
-	l.submit(t, get(), at+"/patch", url.Values{"patch": {"machine:\n  sysctls:\n    vm.swappiness: \"60\"\n"}, "draft": {"true"}}, http.StatusOK).assertText(t, "Saved the patch as a draft", "There is a draft. It is not used yet")
+	l.submit(t, get(), at+"/patch", url.Values{"patch": {"machine:\n  sysctls:\n    vm.swappiness: \"60\"\n"}, "draft": {"true"}}, http.StatusOK).assertText(t, "Saved the patch as a draft", "There is an unpublished draft")
 	l.submit(t, get(), at+"/publish", nil, http.StatusOK).assertText(t, "Published the draft", `vm.swappiness: "60"`)
 	l.submit(t, get(), at+"/patch", url.Values{"patch": {""}, "draft": {"true"}}, http.StatusOK)
 	l.submit(t, get(), at+"/discard", nil, http.StatusOK).assertText(t, "Deleted the draft", `vm.swappiness: "60"`)
@@ -199,7 +199,7 @@ func TestAServersHistoryIsPaginated(t *testing.T) {
 		}
 	}
 	l.get(t, page+"/events?search=rename+7+of", http.StatusOK).assertText(t, "rename 7 of it")
-	l.get(t, page+"/events?search=nothing", http.StatusOK).assertText(t, "No event matches", "Show all of this server")
+	l.get(t, page+"/events?search=nothing", http.StatusOK).assertText(t, "No matching events", "Clear filter")
 }
 
 func TestAChangeReachesTheTabsOfAServer(t *testing.T) {

@@ -29,7 +29,7 @@ func TestEachFilterCanBeRemovedSeparately(t *testing.T) {
 	l := newLab(t)
 	l.populate(t)
 	p := l.get(t, "/servers?state=known&search=server&location=FSN1-DC8&missing=true", http.StatusOK)
-	p.assertText(t, "State: Free or not installed", "Search: server", "Location: FSN1-DC8", "Missing: shown too", "Clear all", "server-6", "server-7")
+	p.assertText(t, "State: Unassigned or not installed", "Search: server", "Location: FSN1-DC8", "Missing: included", "Clear all", "server-6", "server-7")
 	chips := p.byClass("chip")
 	if len(chips) != 4 {
 		t.Fatalf("%d chips", len(chips))
@@ -53,13 +53,13 @@ func TestServersAreFilteredByProblemAndLocation(t *testing.T) {
 		must(t, l.store.SetFacts(t.Context(), l.serverNamed(t, v.Name).ID, fleet.Facts{At: time.Now()}))
 	}
 	p := l.get(t, "/servers?problem=uuid&location=HEL1-DC2", http.StatusOK)
-	p.assertText(t, "box-1", "1–1 of 1", "Problem: Bad UUID", "Location: HEL1-DC2", "server list --location=HEL1-DC2 --problem=uuid",
+	p.assertText(t, "box-1", "1–1 of 1", "Problem: Invalid UUID", "Location: HEL1-DC2", "server list --location=HEL1-DC2 --problem=uuid",
 		"GET /api/v1/servers?location=HEL1-DC2&problem=uuid")
 	p.assertNoText(t, "box-2")
 	if form := defaultFormValues(p.form(t, "/servers")); form.Get("problem") != "uuid" || form.Get("location") != "HEL1-DC2" {
 		t.Errorf("the filter has %v", form)
 	}
-	l.get(t, "/servers?problem=draft", http.StatusOK).assertText(t, "No server matches")
+	l.get(t, "/servers?problem=draft", http.StatusOK).assertText(t, "No matching servers")
 }
 
 func TestColumnsAreChosenAndKept(t *testing.T) {
@@ -129,8 +129,8 @@ func TestManyServersAreAssignedAtOnce(t *testing.T) {
 		t.Errorf("led to %s", p.path)
 	}
 	l.storeServers(t, robot, manyServers(1100)...)
-	l.get(t, "/rescue?all=true&of=", http.StatusUnprocessableEntity).assertText(t, "You chose 1100 servers; at most 1000")
-	l.get(t, "/servers/install?all=true&of=", http.StatusUnprocessableEntity).assertText(t, "the install wizard takes at most 200")
+	l.get(t, "/rescue?all=true&of=", http.StatusUnprocessableEntity).assertText(t, "You selected 1100 servers; the limit is 1000")
+	l.get(t, "/servers/install?all=true&of=", http.StatusUnprocessableEntity).assertText(t, "the install wizard's limit is 200")
 }
 
 func TestTheTableSaysWhatIsInTheRescueSystem(t *testing.T) {
@@ -167,7 +167,7 @@ func TestTheTableInABrowser(t *testing.T) {
 	b.Navigate("/servers?search=box-1")
 	b.Click("tbody tr:nth-child(2) .choose input")
 	webtest.Eval[bool](b, `document.querySelectorAll(".choose input")[4].dispatchEvent(new MouseEvent("click", { bubbles: true, cancelable: true, shiftKey: true }))`)
-	b.WaitForText("4 servers chosen:")
+	b.WaitForText("4 servers selected:")
 	b.SetWidth(1024)
 	b.WaitUntil("the headings are one row, with fewer columns", `getComputedStyle(document.querySelector("thead tr")).display === "table-row" && !document.querySelector(".column-product").checkVisibility()`)
 	b.ClickText("Boot rescue")
@@ -175,9 +175,9 @@ func TestTheTableInABrowser(t *testing.T) {
 	b.ClickText("Boot the rescue system on 4 servers")
 	b.WaitUntil("it lands on the run", `location.pathname === "/run"`)
 	b.Navigate("/servers")
-	b.ClickText("All 60 that match")
-	b.WaitForText("60 servers chosen:")
-	b.ClickText("Cluster, role, config")
+	b.ClickText("All 60 matching")
+	b.WaitForText("60 servers selected:")
+	b.ClickText("Assign…")
 	b.WaitForText("Assign 56 servers")
 }
 

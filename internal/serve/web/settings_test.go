@@ -15,7 +15,7 @@ func TestSettingsShowNothingSecret(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	p := l.get(t, "/settings", http.StatusOK)
-	p.assertText(t, "https://manager.example.com", "ssh-ed25519", "SHA256:", "SQLite", "factory.sim", "seal.key", "admin", "test", "Accounts", "Alert channels", "API tokens", "Events")
+	p.assertText(t, "https://manager.example.com", "ssh-ed25519", "SHA256:", "SQLite", "factory.sim", "seal.key", "admin", "test", "Providers", "Alert channels", "API tokens", "Events")
 	if strings.Contains(p.source, password) {
 		t.Error("the password is shown")
 	}
@@ -27,12 +27,12 @@ func TestThePublicAddressIsTestedOnRequest(t *testing.T) {
 	l := newLab(t)
 	l.app.Operations.URL = l.server.URL
 	p := l.get(t, "/settings", http.StatusOK)
-	p.assertNoText(t, "This test does not see")
+	p.assertNoText(t, "It cannot tell whether")
 	p = l.submit(t, p, "/settings", nil, http.StatusOK)
-	p.assertText(t, "/healthz answers there", "where machines fetch their configs, answers there", "It is plain HTTP", "This test does not see")
-	p.assertNoText(t, "Fails")
+	p.assertText(t, "/healthz is reachable", "which serves machine configs, is reachable", "It uses plain HTTP", "It cannot tell whether")
+	p.assertNoText(t, "Failed")
 	l.app.Operations.URL = ""
-	l.submit(t, p, "/settings", nil, http.StatusOK).assertText(t, "Fails", "Installs work without it")
+	l.submit(t, p, "/settings", nil, http.StatusOK).assertText(t, "Failed", "Installs work without it")
 }
 
 // A token's text appears only on the page that created it. It grants API access until it is revoked.
@@ -74,7 +74,7 @@ func TestATokenIsShownOnce(t *testing.T) {
 	}
 
 	at := "/tokens/" + tokens[0].ID + "/revoke"
-	l.submit(t, p, at, oneValue("confirm", "wrong"), http.StatusUnprocessableEntity).assertText(t, "its name was not typed")
+	l.submit(t, p, at, oneValue("confirm", "wrong"), http.StatusUnprocessableEntity).assertText(t, "confirmation required")
 
 	if got := use(); got != http.StatusOK {
 		t.Errorf("revoked without its name: %d", got)

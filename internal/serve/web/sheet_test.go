@@ -54,14 +54,14 @@ func TestOnlyTablesAreOfferedForExport(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	for _, path := range []string{"/servers", "/clusters", "/rules"} {
-		l.get(t, path, http.StatusOK).assertNoText(t, "Export this table")
+		l.get(t, path, http.StatusOK).assertNoText(t, "as CSV or JSON")
 	}
 	l.populate(t)
 	for _, path := range []string{"/servers", "/clusters", "/operations", "/events"} {
-		l.get(t, path, http.StatusOK).assertText(t, "Export this table")
+		l.get(t, path, http.StatusOK).assertText(t, "as CSV or JSON")
 	}
 	for _, path := range []string{"/recipes", "/accounts", "/search?q=server", "/servers/server-0"} {
-		l.get(t, path, http.StatusOK).assertNoText(t, "Export this table")
+		l.get(t, path, http.StatusOK).assertNoText(t, "as CSV or JSON")
 		l.get(t, csvExportURL(path), http.StatusOK) // a bookmarked URL still works
 	}
 }

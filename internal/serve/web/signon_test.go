@@ -78,7 +78,7 @@ func TestSingleSignOnFromTheFirstLoginToTheRemoval(t *testing.T) {
 	admin, provider := newSignOnLab(t)
 	anna := &lab{server: admin.server, browser: admin.newBrowser(t)}
 	down := anna.get(t, access.SignOnPath, http.StatusServiceUnavailable)
-	down.assertText(t, "does not answer as an OpenID provider", "Password")
+	down.assertText(t, "does not respond as an OpenID provider", "Password")
 	provider.Away.Store(false)
 	byOtherName := httptest.NewRecorder()
 	admin.app.Handler.ServeHTTP(byOtherName, httptest.NewRequest(http.MethodGet, "http://other-name.example/login", nil))
@@ -86,7 +86,7 @@ func TestSingleSignOnFromTheFirstLoginToTheRemoval(t *testing.T) {
 		t.Error("a login that begins under another name would lose its cookie")
 	}
 
-	anna.signOn(t, provider, "anna", "/servers", http.StatusForbidden).assertText(t, "anna has no role", "somebody who has it: admin")
+	anna.signOn(t, provider, "anna", "/servers", http.StatusForbidden).assertText(t, "anna has no role", "a user with that role: admin")
 	p := admin.get(t, "/single-sign-on", http.StatusOK)
 	p.assertText(t, "/firm/ops", "preferred_username")
 	p.assertNoText(t, signontest.ClientSecret)
@@ -124,7 +124,7 @@ func TestSingleSignOnFromTheFirstLoginToTheRemoval(t *testing.T) {
 	admin.makeDue(t, "anna")
 	anna.get(t, "/servers", http.StatusUnauthorized).assertText(t, "has ended for anna", "invalid_grant")
 	p = admin.submit(t, admin.get(t, "/single-sign-on", http.StatusOK), "/single-sign-on/groups/remove", nil, http.StatusOK)
-	p.assertText(t, "/firm/ops gives no role now", "Ended by the provider")
+	p.assertText(t, "/firm/ops no longer grants a role", "Revoked by the provider")
 
 	files, err := filepath.Glob(filepath.Join(admin.app.Settings.DataDir, "*"))
 	must(t, err)
@@ -161,7 +161,7 @@ func TestSingleSignOnWorksInABrowser(t *testing.T) {
 	logIn("mallory")
 	b.WaitForText("which Kubernetes reserves")
 	logIn("anna")
-	b.WaitForText("Who has logged in", "Confirmed")
+	b.WaitForText("Identities", "Confirmed")
 	b.CheckAccessibility()
 }
 

@@ -16,11 +16,11 @@ func TestSnapshotsAreTakenAndSaved(t *testing.T) {
 	l := newLab(t)
 	c := l.addBigCluster(t)
 	at := "/clusters/" + c.ID
-	l.get(t, at+"/backups", http.StatusOK).assertText(t, "None is kept")
-	l.upload(t, at+"/snapshots", []byte("no database"), url.Values{}, http.StatusUnprocessableEntity).assertText(t, "no whole snapshot of etcd")
+	l.get(t, at+"/backups", http.StatusOK).assertText(t, "No snapshots")
+	l.upload(t, at+"/snapshots", []byte("no database"), url.Values{}, http.StatusUnprocessableEntity).assertText(t, "ot a valid etcd snapshot")
 
 	data := bytes.Repeat([]byte("of etcd "), 300_000) // exceeds the limit of other forms
-	l.upload(t, at+"/snapshots", data, url.Values{}, http.StatusUnprocessableEntity).assertText(t, "no whole snapshot of etcd")
+	l.upload(t, at+"/snapshots", data, url.Values{}, http.StatusUnprocessableEntity).assertText(t, "ot a valid etcd snapshot")
 	kept, err := l.store.SaveEtcdSnapshot(t.Context(), fleet.EtcdSnapshot{ClusterID: c.ID, Source: "control-plane-7", Revision: 4711, Size: int64(len(data))}, bytes.NewReader(data))
 	must(t, err)
 	l.get(t, at+"/backups", http.StatusOK).assertText(t, "control-plane-7", "4711", "2.4 MB")

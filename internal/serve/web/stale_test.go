@@ -22,7 +22,7 @@ func TestPagesShowStaleStateAndSkippedSteps(t *testing.T) {
 	}
 	overview := l.get(t, "/", http.StatusOK)
 	overview.assertText(t, "Health is unknown", "The state of 1 cluster is stale.")
-	overview.assertNoText(t, "Nothing needs you")
+	overview.assertNoText(t, "Nothing needs attention")
 	l.get(t, "/servers", http.StatusOK).assertText(t, "Ready (stale)")
 
 	done := succeeded()

@@ -71,7 +71,7 @@ func TestOperationsStoppedForOneReasonShareAButton(t *testing.T) {
 	failed, asking := l.addStoppedInstalls(t)
 	b := l.openTab(t, webtest.Options{Phone: true}, "/")
 	for _, page := range []struct{ path, button string }{
-		{"/operations/" + failed[0], "Retry all 5 like it"},
+		{"/operations/" + failed[0], "Retry all 5 similar"},
 		{"/installs", "Install each on its smallest disk"},
 	} {
 		b.Navigate(page.path)
@@ -79,16 +79,16 @@ func TestOperationsStoppedForOneReasonShareAButton(t *testing.T) {
 		saveScreenshots(b, page.path[1:6])
 	}
 	b.ClickText("Install each on its smallest disk")
-	b.WaitForText("Answered: 3 servers")
+	b.WaitForText("Confirmed: 3 servers")
 	for _, id := range asking {
 		if op, err := l.store.Operation(t.Context(), id); err != nil || op.Answer != "S64GNX0T456" {
 			t.Errorf("the blank disk is S64GNX0T456, chosen is %q, %v", op.Answer, err)
 		}
 	}
 	b.Navigate("/run?op=" + strings.Join(failed, "&op="))
-	b.WaitForText("0 of 5 done", "Install Talos stopped at “reach the rescue system” on 5 servers")
+	b.WaitForText("0 of 5 done", "Install Talos failed at “reach the rescue system” on 5 servers")
 	b.ClickText("Retry all 5")
-	b.WaitForText("Tried again: 4 servers; 1 server refused: server web-4 belongs to another cluster")
+	b.WaitForText("Retried: 4 servers; 1 server refused: server web-4 belongs to another cluster")
 	for i, id := range failed {
 		if op, err := l.store.Operation(t.Context(), id); err != nil || op.State.IsFinal() != (i == 4) {
 			t.Errorf("install %d is %s, %v", i, op.State, err)
@@ -104,7 +104,7 @@ func TestOperationsStoppedForOneReasonShareAButton(t *testing.T) {
 	for _, id := range failed[:2] {
 		b.Click(fmt.Sprintf("input[name=stopped][value=%q]", id))
 	}
-	b.WaitForText("2 operations chosen:")
+	b.WaitForText("2 operations selected:")
 	saveScreenshots(b, "lists")
 	b.ClickText("Retry 2")
 	b.WaitForText("Install Talos on web-0 and web-1", "0 of 2 servers are done")

@@ -104,7 +104,7 @@ func TestEverythingWorksWithoutJavaScript(t *testing.T) {
 	b.SendKeys("Not A Name")
 	b.Click("#cluster-endpoint")
 	b.SendKeys("https://new.example.com:6443")
-	b.ClickText("Create the cluster")
+	b.ClickText("Create cluster")
 	b.WaitUntil("the refusal is shown", `document.querySelector(".notice.broken")`)
 	b.WaitUntil("what was typed is kept", `document.querySelector("#cluster-name").value === "Not A Name"`)
 	b.Click("#cluster-name")

@@ -48,7 +48,7 @@ func TestAMomentOfTheStripOpensWithItsEventsAndLogs(t *testing.T) {
 	l.get(t, logs, http.StatusOK)
 
 	l.get(t, "/servers/server-3?at="+date, http.StatusOK).assertText(t, "down for 19 min", "Logs, 09:07 to 09:36")
-	l.get(t, base+"?at=yesterday", http.StatusUnprocessableEntity).assertText(t, "is not a day")
+	l.get(t, base+"?at=yesterday", http.StatusUnprocessableEntity).assertText(t, "is not a date")
 }
 
 func TestADayListsCausesAndTheHistoryKeepsTheirSymptoms(t *testing.T) {
@@ -77,8 +77,8 @@ func TestADayListsCausesAndTheHistoryKeepsTheirSymptoms(t *testing.T) {
 
 	p := l.get(t, "/clusters/prod?at="+noon.Format(time.DateOnly), http.StatusOK)
 	p.assertText(t, "Fault "+nodes[0].Name+": the Talos API is unreachable", "Fault The endpoint is unreachable",
-		"Kubernetes API: unavailable", "an hour before Not over", "PLEG is not healthy Not over")
-	details := []string{"dial tcp Not over", "NodeStatusUnknown Not over", "some members run Not over"}
+		"Kubernetes API: unavailable", "an hour before Ongoing", "PLEG is not healthy Ongoing")
+	details := []string{"dial tcp Ongoing", "NodeStatusUnknown Ongoing", "some members run Ongoing"}
 	p.assertNoText(t, details...)
 	l.get(t, "/clusters/prod/history", http.StatusOK).assertText(t, details...)
 }

@@ -61,7 +61,7 @@ func TestTheWarningsOfManyServersArriveByTheStreamOrOnRequest(t *testing.T) {
 	must(t, err)
 
 	p := l.get(t, page.LayerURL(layer, "", nil), http.StatusOK)
-	p.assertText(t, "Used by 101 servers of prod", "Check them now")
+	p.assertText(t, "Used by 101 servers of prod", "Check now")
 	waitForEvent(t, l.openStream(t, p), "patch", warning)
 	l.get(t, page.LayerURL(layer, "", url.Values{"ask": {"now"}}), http.StatusOK).assertText(t, warning)
 }

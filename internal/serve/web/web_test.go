@@ -47,15 +47,15 @@ func TestEveryPageIsSoundWithoutRecords(t *testing.T) {
 	l := newLab(t)
 	crawl(t, l)
 	for path, words := range map[string][]string{
-		"/":           {"Your first cluster", "List my servers", "ssh-ed25519", "Nothing running"},
+		"/":           {"Your first cluster", "List my servers", "ssh-ed25519", "No active operations"},
 		"/servers":    {"No servers yet", "Add an account"},
 		"/clusters":   {"No clusters yet", "Create a cluster"},
-		"/accounts":   {"No accounts yet", "Try and add", "SHA256:"},
-		"/operations": {"Nothing was done yet"},
-		"/events":     {"Nothing happened yet"},
-		"/install":    {"No server is free", "Add a server by hand"},
-		"/rescue":     {"No server was chosen"},
-		"/apply":      {"No server was chosen"},
+		"/accounts":   {"No provider accounts yet", "Test and add", "SHA256:"},
+		"/operations": {"No operations yet"},
+		"/events":     {"No events yet"},
+		"/install":    {"No unassigned servers", "Add a server manually"},
+		"/rescue":     {"No servers selected"},
+		"/apply":      {"No servers selected"},
 	} {
 		l.get(t, path, http.StatusOK).assertText(t, words...)
 	}
@@ -76,15 +76,15 @@ func TestEveryPageIsSoundWithRecords(t *testing.T) {
 		t.Errorf("only %d pages are linked: %v", len(paths), paths)
 	}
 	for path, words := range map[string][]string{
-		"/":                        {"1 question", "Running now", "prod", "Changed last"},
+		"/":                        {"1 needs input", "Active operations", "prod", "Recent activity"},
 		"/servers":                 {"server-1", "node-1", "Installing", "Write the image: waiting for the image to be written", "Not Ready", "Joining", "1–7 of 7"},
 		"/servers?state=ready":     {"server-3"},
 		"/servers/server-0":        {"Free", "64 GiB", "Assign to a cluster"},
 		"/servers/server-0/disks":  {"nvme0n1", "eui.0000000000000000", "ext4 on nvme0n1p1, linux_raid_member", "512 GB"},
 		"/servers/server-1":        {"Write the image: waiting for the image to be written", "500 MB of 1 GB", "its UUID was another"},
-		"/servers/server-3":        {"Control plane of prod", "Take out of its cluster"},
+		"/servers/server-3":        {"Control plane of prod", "Detach from cluster"},
 		"/servers/server-6":        {"are not known yet"},
-		"/clusters/prod":           {"node-3", "5 nodes", "Changed last"},
+		"/clusters/prod":           {"node-3", "5 nodes", "Recent activity"},
 		"/clusters/empty":          {"Empty", "Add nodes…"},
 		"/accounts":                {"Works", "Problem", "401 unauthorized"},
 		"/operations":              {"Asks", "Failed", "Cancelled", "Done", "Waiting", "Bootstrap etcd"},
@@ -97,14 +97,14 @@ func TestEveryPageIsSoundWithRecords(t *testing.T) {
 
 	l.get(t, "/servers?state=ready", http.StatusOK).assertNoText(t, "server-1")
 	l.get(t, "/servers", http.StatusOK).assertNoText(t, "server-7")
-	l.get(t, "/servers?missing=true", http.StatusOK).assertText(t, "server-7", "Its account does not list it any more")
+	l.get(t, "/servers?missing=true", http.StatusOK).assertText(t, "server-7", "Its account no longer lists it")
 	l.get(t, "/servers?search=100.14", http.StatusOK).assertText(t, "server-4", "1–1 of 1")
-	l.get(t, "/servers?search=nothing", http.StatusOK).assertText(t, "No server matches")
+	l.get(t, "/servers?search=nothing", http.StatusOK).assertText(t, "No matching servers")
 	p := l.submit(t, l.get(t, "/servers", http.StatusOK), "/servers", url.Values{"search": {"server-4"}, "role": {"worker"}}, http.StatusOK)
 	if p.assertText(t, "1–1 of 1"); attr(p.byID("filter-search"), "value") != "server-4" || p.byID("server-"+l.serverNamed(t, "server-4").ID) == nil {
 		t.Error("the filter without JavaScript does not filter, or forgets what was searched")
 	}
-	l.get(t, "/nowhere", http.StatusNotFound).assertText(t, "There is no page /nowhere", "1 question")
+	l.get(t, "/nowhere", http.StatusNotFound).assertText(t, "Page /nowhere not found", "1 needs input")
 	l.get(t, "/servers/server-7", http.StatusOK).assertText(t, "was cancelled at its provider")
 }
 
@@ -191,7 +191,7 @@ func TestLoginLeadsBackAndNowhereElse(t *testing.T) {
 		t.Fatalf("led to %s", p.path)
 	}
 
-	l.submit(t, p, "/login", url.Values{"password": {"wrong"}}, http.StatusUnauthorized).assertText(t, "The password is wrong")
+	l.submit(t, p, "/login", url.Values{"password": {"wrong"}}, http.StatusUnauthorized).assertText(t, "Incorrect password")
 	if in := l.submit(t, p, "/login", url.Values{"password": {password}}, http.StatusOK); in.path != "/clusters" {
 		t.Errorf("after the login: %s", in.path)
 	}
@@ -319,6 +319,6 @@ func TestWithoutTheDatabaseThePageSaysSo(t *testing.T) {
 	if r.StatusCode < 500 {
 		t.Errorf("status %s", r.Status)
 	}
-	p.assertNoText(t, "Nothing running")
-	p.assertText(t, "To the overview")
+	p.assertNoText(t, "No active operations")
+	p.assertText(t, "Go to overview")
 }

@@ -25,21 +25,21 @@ func TestManyServersAreChosenAtOnce(t *testing.T) {
 		all = append(all, fleet.Server{ProviderID: fmt.Sprint(i), Name: fmt.Sprintf("box-%d", i+1), Product: "AX41", Location: []string{"FSN1-DC8", "HEL1-DC2"}[i/120], Architecture: fleet.AMD64, IPv4: fmt.Sprintf("10.0.0.%d", i+1)})
 	}
 	l.storeServers(t, robot, all...)
-	l.get(t, "/install", http.StatusOK).assertText(t, "1–50 of 230", "The first 200 of 230 that match")
+	l.get(t, "/install", http.StatusOK).assertText(t, "1–50 of 230", "The first 200 of 230 matching")
 	if second := l.get(t, "/install?page=2", http.StatusOK); !strings.Contains(second.text(), "box-51 ") || strings.Contains(second.text(), "box-101 ") {
 		t.Error("the second page is not box-51 to box-100")
 	}
-	l.get(t, "/install?location=HEL1-DC2", http.StatusOK).assertText(t, "1–50 of 110", "All 110 that match")
+	l.get(t, "/install?location=HEL1-DC2", http.StatusOK).assertText(t, "1–50 of 110", "All 110 matching")
 
 	b := l.openTab(t, webtest.Options{}, "/install")
 	b.Click("#filter-search")
 	b.SendKeys("box-12")
-	b.WaitForText("11 servers to choose from")
+	b.WaitForText("11 servers available")
 	b.Click("input[name=server]")
-	b.WaitForText("Restart 1 server and read its disks")
+	b.WaitForText("Restart 1 server and inspect its disks")
 	b.Click("input[name=all]")
 	b.ClickText("Restart up to 11 servers")
-	b.WaitForText("Install Talos on 11 servers of prod", "0 of 11 done")
+	b.WaitForText("Install Talos on 11 servers in prod", "0 of 11 done")
 }
 
 func TestALongPlanFollowsItsPage(t *testing.T) {
@@ -47,7 +47,7 @@ func TestALongPlanFollowsItsPage(t *testing.T) {
 	l := newLab(t)
 	all := l.addServersWithDisks(t, 7)
 	p := l.submit(t, l.get(t, withServerQuery("/install", all...), http.StatusOK), "/install/prepare", nil, http.StatusOK)
-	p.assertText(t, "Making the plan…")
+	p.assertText(t, "Planning…")
 	if !slices.ContainsFunc(p.byID("wizard-install").Attr, func(a html.Attribute) bool { return a.Key == "disabled" }) {
 		t.Error("the installs can start before their plan is shown")
 	}
@@ -67,7 +67,7 @@ func TestTheWizardGroupsManyServers(t *testing.T) {
 	p := l.get(t, withServerQuery("/install/plan", all...)+"&form=wizard-start", http.StatusOK)
 	p.assertText(t, "3 control planes and 11 workers", "10 servers", "4 servers", "DATA-box-13", "And 2 more servers")
 	p.assertText(t, "The endpoint is a single point of failure")
-	l.submit(t, p, "/install/start", url.Values{"confirm": {"prod"}}, http.StatusUnprocessableEntity).assertText(t, "No disk is chosen for 4 servers")
+	l.submit(t, p, "/install/start", url.Values{"confirm": {"prod"}}, http.StatusUnprocessableEntity).assertText(t, "No disk is selected for 4 servers")
 	form := tickDisk(p, all[10], 0)
 	form.Set("confirm", "prod")
 	l.submit(t, p, "/install/start", form, http.StatusOK).assertText(t, "0 of 14 done")

@@ -100,26 +100,26 @@ func TestTheWizardLeadsFromFreeServersToInstalls(t *testing.T) {
 	l, plane, _ := newWizardLab(t)
 	unread := l.serverNamed(t, "worker-2")
 	p := l.get(t, "/install", http.StatusOK)
-	p.assertText(t, "New cluster", "Disks not known: it restarts", "No restart now: disks read", "Restart the servers and read their disks")
-	l.submit(t, p, "/install/prepare", nil, http.StatusUnprocessableEntity).assertText(t, "No server was chosen")
+	p.assertText(t, "New cluster", "Disks unknown: will restart", "No restart now: disks inspected", "Restart and inspect disks")
+	l.submit(t, p, "/install/prepare", nil, http.StatusUnprocessableEntity).assertText(t, "No servers selected")
 	l.submit(t, p, "/install/prepare", oneValue("server", unread.ID), http.StatusUnprocessableEntity).assertText(t, "A new cluster needs a control plane")
 	p = l.submit(t, p, "/install/prepare", url.Values{"server": {plane.ID, unread.ID}, "name": {"Not a name"}, "privateNetwork": {"10.0.0.0/24"}}, http.StatusUnprocessableEntity)
 	p.assertText(t, "control-plane-2") // still the whole list
 	l.assertNoOperations(t)
 
 	p = l.submit(t, p, "/install/prepare", oneValue("name", "prod"), http.StatusOK)
-	p.assertText(t, "Install Talos on 2 servers of prod", "being read: 1 of 2 done", "Worker · 10.0.0.3", "Waiting for the disks of 1 server")
+	p.assertText(t, "Install Talos on 2 servers in prod", "Inspecting disks: 1 of 2 done", "Worker · 10.0.0.3", "Waiting for the disks of 1 server")
 	if c, err := l.store.Cluster(t.Context(), "prod"); err != nil || c.Endpoint != "https://"+plane.IPv4+":6443" {
 		t.Errorf("the endpoint is %q, %v", c.Endpoint, err)
 	}
 	if n := len(l.operationsOf(t, plane.Name)); n != 0 {
 		t.Errorf("a server with known disks has %d operations", n)
 	}
-	l.submit(t, p, "/install/start", nil, http.StatusUnprocessableEntity).assertText(t, "No disk is chosen for worker-2")
+	l.submit(t, p, "/install/start", nil, http.StatusUnprocessableEntity).assertText(t, "No disk is selected for worker-2")
 
 	l.updateOperation(t, l.operationsOf(t, unread.Name)[0].ID, workflow.Change{State: fleet.Failed, Error: ptr("no answer from SSH"), Hint: ptr("look at its screen"), Finished: ptr(time.Now()), Release: true})
 	p = l.get(t, p.path, http.StatusOK)
-	p.assertText(t, "No answer from SSH", "Look at its screen", "Restart worker-2 and read its disks", "Leave out worker-2")
+	p.assertText(t, "No answer from SSH", "Look at its screen", "Restart worker-2 and inspect its disks", "Skip worker-2")
 	form := defaultFormValues(p.form(t, "/install/read"))
 	form.Set("read", unread.ID)
 	r, err := l.browser.PostForm(l.server.URL+"/install/read", form)
@@ -140,7 +140,7 @@ func TestTheWizardLeadsFromFreeServersToInstalls(t *testing.T) {
 		t.Errorf("Talos goes on %s, not on the blank disk", disk)
 	}
 
-	l.submit(t, p, "/install/start", nil, http.StatusConflict).assertText(t, "Talos is being installed on it already", "Left out: 2 servers")
+	l.submit(t, p, "/install/start", nil, http.StatusConflict).assertText(t, "An install is already running", "Skipped: 2 servers")
 	if n := len(l.operationsOf(t, plane.Name)); n != 1 {
 		t.Errorf("a form that was sent twice started %d installs", n)
 	}
@@ -151,10 +151,10 @@ func TestDeletingDataNeedsTheNameAndTheDisksThatWereShown(t *testing.T) {
 	l, plane, worker := newWizardLab(t)
 	l.assignToNewCluster(t, plane, worker)
 	p := l.get(t, withServerQuery("/install/plan", plane, worker), http.StatusOK)
-	l.submit(t, p, "/install/start", oneValue("policy", "wipe-all"), http.StatusUnprocessableEntity).assertText(t, "its name was not typed")
+	l.submit(t, p, "/install/start", oneValue("policy", "wipe-all"), http.StatusUnprocessableEntity).assertText(t, "confirmation required")
 	l.submit(t, p, "/install/start", oneValue("sha256", "abc123"), http.StatusUnprocessableEntity).assertText(t, "is not 64 hex digits")
 	form := tickDisk(p, worker, 0)
-	l.submit(t, p, "/install/start", form, http.StatusUnprocessableEntity).assertText(t, "its name was not typed")
+	l.submit(t, p, "/install/start", form, http.StatusUnprocessableEntity).assertText(t, "confirmation required")
 
 	form.Set("confirm", "prod")
 	for what, change := range map[string]func(*fleet.Disk){
@@ -186,7 +186,7 @@ func TestARefusedInstallDoesNotStopTheOthers(t *testing.T) {
 	p := l.get(t, withServerQuery("/install/plan", plane, worker), http.StatusOK)
 	_, err := l.store.Assign(t.Context(), worker.ID, fleet.Assignment{ClusterID: c.ID, Role: fleet.Worker, Draft: true})
 	must(t, err)
-	l.get(t, p.path, http.StatusOK).assertText(t, "Left out: the assignment of server worker-1 is a draft", "Install Talos on 1 server")
+	l.get(t, p.path, http.StatusOK).assertText(t, "Skipped: the assignment of server worker-1 is a draft", "Install Talos on 1 server")
 	l.submit(t, p, "/install/start", nil, http.StatusPreconditionFailed).assertText(t, "1 of 2 servers accepted; worker-1 refused", "1 install started", "No install can start")
 }
 
@@ -205,13 +205,13 @@ func TestTheWizardLeavesNodesAlone(t *testing.T) {
 	l := newLab(t)
 	l.populate(t)
 	p := l.get(t, "/install?server=server-3&server=server-2&server=server-6&server=server-0&server=server-7", http.StatusOK)
-	p.assertText(t, "Left out: 3 servers", "server-3 : It runs as a node", "server-2 : Talos is being installed on it already, started by admin", "server-7 : Its account does not list it any more")
+	p.assertText(t, "Skipped: 3 servers", "server-3 : It is a node", "server-2 : An install is already running, started by admin", "server-7 : Its account no longer lists it")
 	l.get(t, "/install?cluster=prod", http.StatusOK).assertText(t, "Add nodes to prod", "server-6")
 
 	unhealthy := l.serverNamed(t, "server-4") // the rescue system itself accepts such a node
 	for _, path := range []string{"/install/prepare", "/install/read", "/install/start"} {
 		r, err := l.browser.PostForm(l.server.URL+path, url.Values{"server": {unhealthy.ID}, "read": {unhealthy.ID}, "target": {"prod"}})
-		l.readPage(t, r, err, http.StatusConflict).assertText(t, "It runs as a node")
+		l.readPage(t, r, err, http.StatusConflict).assertText(t, "It is a node")
 	}
 	if n := len(l.operationsOf(t, unhealthy.Name)); n != 1 {
 		t.Errorf("it has %d operations, besides its install", n-1)

@@ -5,10 +5,8 @@ package clusters
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import (
-	"github.com/a-h/templ"
-	templruntime "github.com/a-h/templ/runtime"
-)
+import "github.com/a-h/templ"
+import templruntime "github.com/a-h/templ/runtime"
 
 import (
 	"strconv"
@@ -192,7 +190,7 @@ func checkedPortsTable(all []client.CheckedPort) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		for _, p := range all {
-			templ_7745c5c3_Var6 := []any{templ.KV("fault", p.Fault)}
+			var templ_7745c5c3_Var6 = []any{templ.KV("fault", p.Fault)}
 			templ_7745c5c3_Err = templ.RenderCSSItems(ctx, templ_7745c5c3_Buffer, templ_7745c5c3_Var6...)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
@@ -346,7 +344,7 @@ func checkedPathsTable(all []client.CheckedPath) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		for _, p := range all {
-			templ_7745c5c3_Var15 := []any{templ.KV("fault", p.Fault)}
+			var templ_7745c5c3_Var15 = []any{templ.KV("fault", p.Fault)}
 			templ_7745c5c3_Err = templ.RenderCSSItems(ctx, templ_7745c5c3_Buffer, templ_7745c5c3_Var15...)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err

@@ -5,10 +5,8 @@ package configs
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import (
-	"github.com/a-h/templ"
-	templruntime "github.com/a-h/templ/runtime"
-)
+import "github.com/a-h/templ"
+import templruntime "github.com/a-h/templ/runtime"
 
 import (
 	"strconv"
@@ -979,7 +977,7 @@ func blameList(d configBlameData) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			for j, l := range b.Lines {
-				templ_7745c5c3_Var47 := []any{templ.KV("first", startsBlameBlock(b.Lines, j))}
+				var templ_7745c5c3_Var47 = []any{templ.KV("first", startsBlameBlock(b.Lines, j))}
 				templ_7745c5c3_Err = templ.RenderCSSItems(ctx, templ_7745c5c3_Buffer, templ_7745c5c3_Var47...)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err

@@ -5,10 +5,8 @@ package configs
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import (
-	"github.com/a-h/templ"
-	templruntime "github.com/a-h/templ/runtime"
-)
+import "github.com/a-h/templ"
+import templruntime "github.com/a-h/templ/runtime"
 
 import (
 	"strconv"
@@ -717,7 +715,7 @@ func configPatchTable(h layerInfo, draft bool) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		for i, p := range h.contents(draft).Patches {
-			templ_7745c5c3_Var31 := []any{templ.KV("off", p.Off)}
+			var templ_7745c5c3_Var31 = []any{templ.KV("off", p.Off)}
 			templ_7745c5c3_Err = templ.RenderCSSItems(ctx, templ_7745c5c3_Buffer, templ_7745c5c3_Var31...)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err

@@ -5,10 +5,8 @@ package configs
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import (
-	"github.com/a-h/templ"
-	templruntime "github.com/a-h/templ/runtime"
-)
+import "github.com/a-h/templ"
+import templruntime "github.com/a-h/templ/runtime"
 
 import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -254,7 +252,7 @@ func configPlanForms(d configPlanData) templ.Component {
 			}
 		}
 		if !d.Change.draft && d.Change.action != "publish" {
-			templ_7745c5c3_Var11 := []any{templ.KV("primary", ask != "")}
+			var templ_7745c5c3_Var11 = []any{templ.KV("primary", ask != "")}
 			templ_7745c5c3_Err = templ.RenderCSSItems(ctx, templ_7745c5c3_Buffer, templ_7745c5c3_Var11...)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err

@@ -5,10 +5,8 @@ package home
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import (
-	"github.com/a-h/templ"
-	templruntime "github.com/a-h/templ/runtime"
-)
+import "github.com/a-h/templ"
+import templruntime "github.com/a-h/templ/runtime"
 
 import (
 	"cmp"
@@ -659,7 +657,7 @@ func clusterNodes(c clusterSummary) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			for i, s := range c.Squares {
-				templ_7745c5c3_Var29 := []any{"square", string(s.Tone), templ.KV("plane", s.ControlPlane)}
+				var templ_7745c5c3_Var29 = []any{"square", string(s.Tone), templ.KV("plane", s.ControlPlane)}
 				templ_7745c5c3_Err = templ.RenderCSSItems(ctx, templ_7745c5c3_Buffer, templ_7745c5c3_Var29...)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err

@@ -5,10 +5,8 @@ package installs
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import (
-	"github.com/a-h/templ"
-	templruntime "github.com/a-h/templ/runtime"
-)
+import "github.com/a-h/templ"
+import templruntime "github.com/a-h/templ/runtime"
 
 import (
 	"strconv"
@@ -397,7 +395,7 @@ func installSection(c installCard) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		for _, p := range c.Phases {
-			templ_7745c5c3_Var16 := []any{string(p.Status.Tone), templ.KV("now", p.Current)}
+			var templ_7745c5c3_Var16 = []any{string(p.Status.Tone), templ.KV("now", p.Current)}
 			templ_7745c5c3_Err = templ.RenderCSSItems(ctx, templ_7745c5c3_Buffer, templ_7745c5c3_Var16...)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err

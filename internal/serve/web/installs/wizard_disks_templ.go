@@ -5,10 +5,8 @@ package installs
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import (
-	"github.com/a-h/templ"
-	templruntime "github.com/a-h/templ/runtime"
-)
+import "github.com/a-h/templ"
+import templruntime "github.com/a-h/templ/runtime"
 
 import (
 	"slices"
@@ -345,7 +343,7 @@ func diskPicks(g diskGroup) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		for i, o := range g.first().Disks {
-			templ_7745c5c3_Var14 := []any{"disk-pick", templ.KV("deletes", o.DeletesData)}
+			var templ_7745c5c3_Var14 = []any{"disk-pick", templ.KV("deletes", o.DeletesData)}
 			templ_7745c5c3_Err = templ.RenderCSSItems(ctx, templ_7745c5c3_Buffer, templ_7745c5c3_Var14...)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
@@ -511,7 +509,7 @@ func diskPicks(g diskGroup) templ.Component {
 				}
 			}
 			for _, line := range o.Contents {
-				templ_7745c5c3_Var24 := []any{templ.KV("holds", o.DeletesData)}
+				var templ_7745c5c3_Var24 = []any{templ.KV("holds", o.DeletesData)}
 				templ_7745c5c3_Err = templ.RenderCSSItems(ctx, templ_7745c5c3_Buffer, templ_7745c5c3_Var24...)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err

@@ -5,10 +5,8 @@ package installs
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import (
-	"github.com/a-h/templ"
-	templruntime "github.com/a-h/templ/runtime"
-)
+import "github.com/a-h/templ"
+import templruntime "github.com/a-h/templ/runtime"
 
 import (
 	"strconv"
@@ -140,7 +138,7 @@ func timelineCard(d planData) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Var6 := []any{"install-plan-key", "install-plan-phase-" + strconv.Itoa(i+1)}
+				var templ_7745c5c3_Var6 = []any{"install-plan-key", "install-plan-phase-" + strconv.Itoa(i+1)}
 				templ_7745c5c3_Err = templ.RenderCSSItems(ctx, templ_7745c5c3_Buffer, templ_7745c5c3_Var6...)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
@@ -612,7 +610,7 @@ func timelineBar(a planAxis, s install.PlannedInstall) templ.Component {
 				}
 			}
 			for _, part := range a.segments(s) {
-				templ_7745c5c3_Var29 := []any{part.Class}
+				var templ_7745c5c3_Var29 = []any{part.Class}
 				templ_7745c5c3_Err = templ.RenderCSSItems(ctx, templ_7745c5c3_Buffer, templ_7745c5c3_Var29...)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err

@@ -5,10 +5,8 @@ package operations
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import (
-	"github.com/a-h/templ"
-	templruntime "github.com/a-h/templ/runtime"
-)
+import "github.com/a-h/templ"
+import templruntime "github.com/a-h/templ/runtime"
 
 import (
 	"cmp"
@@ -126,7 +124,7 @@ func runHeading(h heading) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Var5 := []any{templ.KV("primary", b.Primary)}
+				var templ_7745c5c3_Var5 = []any{templ.KV("primary", b.Primary)}
 				templ_7745c5c3_Err = templ.RenderCSSItems(ctx, templ_7745c5c3_Buffer, templ_7745c5c3_Var5...)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
@@ -265,7 +263,7 @@ func runHeading(h heading) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			for _, tone := range h.Segments {
-				templ_7745c5c3_Var14 := []any{string(tone)}
+				var templ_7745c5c3_Var14 = []any{string(tone)}
 				templ_7745c5c3_Err = templ.RenderCSSItems(ctx, templ_7745c5c3_Buffer, templ_7745c5c3_Var14...)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
@@ -601,7 +599,7 @@ func nodeRow(n runNode) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Var27 := []any{"now", templ.KV("say", n.Status.Tone == page.Ok)}
+			var templ_7745c5c3_Var27 = []any{"now", templ.KV("say", n.Status.Tone == page.Ok)}
 			templ_7745c5c3_Err = templ.RenderCSSItems(ctx, templ_7745c5c3_Buffer, templ_7745c5c3_Var27...)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
@@ -645,7 +643,7 @@ func nodeRow(n runNode) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			for _, line := range n.Log {
-				templ_7745c5c3_Var30 := []any{line.Level}
+				var templ_7745c5c3_Var30 = []any{line.Level}
 				templ_7745c5c3_Err = templ.RenderCSSItems(ctx, templ_7745c5c3_Buffer, templ_7745c5c3_Var30...)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err

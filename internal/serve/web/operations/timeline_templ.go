@@ -5,10 +5,8 @@ package operations
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import (
-	"github.com/a-h/templ"
-	templruntime "github.com/a-h/templ/runtime"
-)
+import "github.com/a-h/templ"
+import templruntime "github.com/a-h/templ/runtime"
 
 import (
 	"strconv"
@@ -61,7 +59,7 @@ func timelineCard(d timelineData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Var3 := []any{"phase-" + strconv.Itoa(i+1)}
+			var templ_7745c5c3_Var3 = []any{"phase-" + strconv.Itoa(i+1)}
 			templ_7745c5c3_Err = templ.RenderCSSItems(ctx, templ_7745c5c3_Buffer, templ_7745c5c3_Var3...)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
@@ -379,7 +377,7 @@ func timelineTableRow(row timelineRow, d timelineData) templ.Component {
 			}
 		}
 		for _, b := range row.Bars {
-			templ_7745c5c3_Var20 := []any{b.Class}
+			var templ_7745c5c3_Var20 = []any{b.Class}
 			templ_7745c5c3_Err = templ.RenderCSSItems(ctx, templ_7745c5c3_Buffer, templ_7745c5c3_Var20...)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err

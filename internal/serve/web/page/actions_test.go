@@ -15,14 +15,14 @@ func TestActionsFollowTheStateOfAServer(t *testing.T) {
 		change       func(*Subject)
 		want, absent []string
 	}{
-		{"a healthy node", func(*Subject) {}, []string{"Reboot…", "Cordon", "Drain…", "Logs", "Wipe and remove…"}, []string{"Switch on", "Uncordon", "Install Talos…"}},
-		{"off", func(s *Subject) { s.Server.Power = fleet.PowerOff }, []string{"Switch on", "Replace with another server…"}, []string{"Reboot…", "Switch off…"}},
+		{"a healthy node", func(*Subject) {}, []string{"Reboot…", "Cordon", "Drain…", "Logs", "Wipe and remove…"}, []string{"Power on", "Uncordon", "Install Talos…"}},
+		{"off", func(s *Subject) { s.Server.Power = fleet.PowerOff }, []string{"Power on", "Replace server…"}, []string{"Reboot…", "Power off…"}},
 		{"off and lost", func(s *Subject) {
 			s.Server.Power, s.Server.State, s.Server.Lost.At = fleet.PowerOff, fleet.Known, time.Now()
-		}, []string{"Boot the rescue system…"}, []string{"Switch on"}},
+		}, []string{"Boot rescue system…"}, []string{"Power on"}},
 		{"lost, and in the rescue system", func(s *Subject) {
 			s.Server.State, s.Server.Lost.At, s.InRescue = fleet.Known, time.Now(), true
-		}, []string{"Switch off…"}, []string{"Reboot…", "Leave the rescue system…"}},
+		}, []string{"Power off…"}, []string{"Reboot…", "Exit rescue system…"}},
 		{"cordoned", func(s *Subject) { s.Cordoned = true }, []string{"Uncordon"}, []string{"Cordon"}},
 		{"busy", func(s *Subject) { s.Busy = true }, []string{"Logs"}, []string{"Reboot…"}},
 	} {

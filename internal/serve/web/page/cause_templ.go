@@ -5,10 +5,8 @@ package page
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import (
-	"github.com/a-h/templ"
-	templruntime "github.com/a-h/templ/runtime"
-)
+import "github.com/a-h/templ"
+import templruntime "github.com/a-h/templ/runtime"
 
 import (
 	"strconv"
@@ -149,7 +147,7 @@ func causeCard(c condition.Cause, ownClusterID string) templ.Component {
 		}
 		ctx = templ.ClearChildren(ctx)
 		showImpact := c.ClusterID != ownClusterID || c.IsEndpointDown()
-		templ_7745c5c3_Var5 := []any{"cause", string(c.Level)}
+		var templ_7745c5c3_Var5 = []any{"cause", string(c.Level)}
 		templ_7745c5c3_Err = templ.RenderCSSItems(ctx, templ_7745c5c3_Buffer, templ_7745c5c3_Var5...)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
@@ -571,7 +569,7 @@ func retryForm(remedy condition.Remedy, primary bool) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		}
-		templ_7745c5c3_Var23 := []any{templ.KV("primary", primary)}
+		var templ_7745c5c3_Var23 = []any{templ.KV("primary", primary)}
 		templ_7745c5c3_Err = templ.RenderCSSItems(ctx, templ_7745c5c3_Buffer, templ_7745c5c3_Var23...)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err

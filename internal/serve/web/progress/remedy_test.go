@@ -39,11 +39,11 @@ func TestAHintsCommandsLeadToPages(t *testing.T) {
 		want      []page.Option
 	}{
 		{"no command", "look at its screen", nil},
-		{"a server's form is open", "talos-manager server assign db-1 --ephemeral-disk ''", []page.Option{{Value: "/servers/db-1/assign", Name: "Change the assignment of db-1…"}}},
-		{"a name that stands for any leads to the list", "talos-manager server assign cp-1 --cluster NAME; talos-manager server install NAME", []page.Option{{Value: "/servers/cp-1/assign", Name: "Change the assignment of cp-1…"}, {Value: "/install", Name: "Install Talos…"}}},
+		{"a server's form is open", "talos-manager server assign db-1 --ephemeral-disk ''", []page.Option{{Value: "/servers/db-1/assign", Name: "Edit the assignment of db-1…"}}},
+		{"a name that stands for any leads to the list", "talos-manager server assign cp-1 --cluster NAME; talos-manager server install NAME", []page.Option{{Value: "/servers/cp-1/assign", Name: "Edit the assignment of cp-1…"}, {Value: "/install", Name: "Install Talos…"}}},
 		{"in a sentence", "order a new one: talos-manager server install worker-7.", []page.Option{{Value: "/install?server=worker-7", Name: "Install Talos on worker-7…"}}},
-		{"of an operation", "retry the later one: talos-manager operation retry d0f3k2", []page.Option{{Value: "/operations/d0f3k2", Name: "To that operation"}}},
-		{"twice the same", "`talos-manager account check robot`, then talos-manager server sync", []page.Option{{Value: "/accounts", Name: "To the accounts"}}},
+		{"of an operation", "retry the later one: talos-manager operation retry d0f3k2", []page.Option{{Value: "/operations/d0f3k2", Name: "View operation"}}},
+		{"twice the same", "`talos-manager account check robot`, then talos-manager server sync", []page.Option{{Value: "/accounts", Name: "View providers"}}},
 		{"what only a shell does", "talos-manager server ssh db-1", nil},
 	} {
 		if diff := cmp.Diff(tc.want, page.RemedyLinks(page.OperationRemedies(fleet.Operation{Hint: tc.hint}))); diff != "" {
@@ -55,7 +55,7 @@ func TestAHintsCommandsLeadToPages(t *testing.T) {
 // The button of a server that did not fetch its config must not start the same install again.
 func TestTheOfferToPushOpensAPlanThatPushes(t *testing.T) {
 	got := page.RemedyLinks([]fleet.Remedy{fleet.Command("server install", "db-2", "--delivery", "push", "--static-network")})
-	want := []page.Option{{Value: "/install/plan?delivery=push&server=db-2&staticNetwork=true", Name: "Install again, and send the config…"}}
+	want := []page.Option{{Value: "/install/plan?delivery=push&server=db-2&staticNetwork=true", Name: "Reinstall and push the config…"}}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("the buttons (-want +got):\n%s", diff)
 	}

@@ -5,10 +5,8 @@ package progress
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import (
-	"github.com/a-h/templ"
-	templruntime "github.com/a-h/templ/runtime"
-)
+import "github.com/a-h/templ"
+import templruntime "github.com/a-h/templ/runtime"
 
 import (
 	"strconv"
@@ -121,7 +119,7 @@ func StepList(d RunData) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		for _, step := range d.Op.Steps {
-			templ_7745c5c3_Var4 := []any{"step", string(page.StepStatus(step).Tone)}
+			var templ_7745c5c3_Var4 = []any{"step", string(page.StepStatus(step).Tone)}
 			templ_7745c5c3_Err = templ.RenderCSSItems(ctx, templ_7745c5c3_Buffer, templ_7745c5c3_Var4...)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err

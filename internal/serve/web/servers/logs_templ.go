@@ -5,15 +5,12 @@ package servers
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import (
-	"github.com/a-h/templ"
-	templruntime "github.com/a-h/templ/runtime"
-)
+import "github.com/a-h/templ"
+import templruntime "github.com/a-h/templ/runtime"
 
 import (
-	"time"
-
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
+	"time"
 )
 
 func logsPage(d logsData) templ.Component {
@@ -580,7 +577,7 @@ func logsLines(d logsData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Var27 := []any{"log", "node-log", templ.KV("alone", d.Filter.Path != "/logs")}
+			var templ_7745c5c3_Var27 = []any{"log", "node-log", templ.KV("alone", d.Filter.Path != "/logs")}
 			templ_7745c5c3_Err = templ.RenderCSSItems(ctx, templ_7745c5c3_Buffer, templ_7745c5c3_Var27...)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
@@ -756,7 +753,7 @@ func logItem(l nodeLine) templ.Component {
 		}
 		ctx = templ.ClearChildren(ctx)
 		word, class := levelLabel(l.Level)
-		templ_7745c5c3_Var35 := []any{class}
+		var templ_7745c5c3_Var35 = []any{class}
 		templ_7745c5c3_Err = templ.RenderCSSItems(ctx, templ_7745c5c3_Buffer, templ_7745c5c3_Var35...)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err

@@ -5,10 +5,8 @@ package servers
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import (
-	"github.com/a-h/templ"
-	templruntime "github.com/a-h/templ/runtime"
-)
+import "github.com/a-h/templ"
+import templruntime "github.com/a-h/templ/runtime"
 
 import "github.com/talos-manager/talos-manager/internal/serve/web/page"
 
@@ -88,7 +86,7 @@ func serverTitle(d serverHeaderData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Var4 := []any{"head-do", templ.KV("below", d.setupAction().Href != "")}
+		var templ_7745c5c3_Var4 = []any{"head-do", templ.KV("below", d.setupAction().Href != "")}
 		templ_7745c5c3_Err = templ.RenderCSSItems(ctx, templ_7745c5c3_Buffer, templ_7745c5c3_Var4...)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
@@ -111,7 +109,7 @@ func serverTitle(d serverHeaderData) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		if a := d.setupAction(); a.Href != "" {
-			templ_7745c5c3_Var6 := []any{"button", templ.KV("primary", len(d.Causes) == 0)}
+			var templ_7745c5c3_Var6 = []any{"button", templ.KV("primary", len(d.Causes) == 0)}
 			templ_7745c5c3_Err = templ.RenderCSSItems(ctx, templ_7745c5c3_Buffer, templ_7745c5c3_Var6...)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
