@@ -48,7 +48,7 @@ func TestAClusterIsMadeByClicks(t *testing.T) {
 	takeScreenshots(b, "installs")
 	l.waitForAllReady(ctx, t, p.client)
 	for _, each := range []*webtest.Tab{b, onlooker} { // neither was reloaded
-		each.WaitForText("5 of 5 done", clusterName+" is healthy", "Download kubeconfig", "Before the first bad night")
+		each.WaitForText("5 of 5 done", clusterName+" is healthy", "Download kubeconfig", "Production checklist")
 	}
 	takeScreenshots(b, "installed")
 	b.ClickText("Open " + clusterName)
@@ -119,11 +119,11 @@ func makeFirstCluster(t *testing.T, b *webtest.Tab, l *lab) {
 		b.Click("input[name=server]:not(:checked)")
 	}
 	takeScreenshots(b, "wizard")
-	b.ClickText("Restart 5 servers and read their disks")
+	b.ClickText("Restart 5 servers and inspect their disks")
 
 	b.WaitForText("5 servers done in", "Choose a disk", "there is no one-time code")
 	b.Click(".disk-pick.deletes input")
-	b.WaitForText("All of this is deleted", l.machines[4].Disks[0].Serial)
+	b.WaitForText("Will be deleted", l.machines[4].Disks[0].Serial)
 	takeScreenshots(b, "disks")
 	typeInto("#wizard-start-confirm", clusterName)
 	takeScreenshots(b, "plan")

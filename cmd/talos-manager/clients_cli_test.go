@@ -36,10 +36,10 @@ func (cs *clientSuite) testRescueSSH(t *testing.T) {
 		stderr string
 	}{
 		{args: []string{"server", "assign", name, "--cluster", ""}},
-		{args: []string{"server", "ssh", name, "--", "hostname"}, code: 6, stderr: "hint: boot it, which stops what runs there: talos-manager server rescue " + name},
+		{args: []string{"server", "ssh", name, "--", "hostname"}, code: 6, stderr: "hint: boot one, which stops everything on the server: talos-manager server rescue " + name},
 		{args: []string{"server", "rescue", name, "--wait"}},
 		{args: []string{"server", "ssh", name, "--", "hostname; exit 7"}, code: 7, stdout: "rescue\n"},
-		{args: []string{"server", "boot", name, "--wait"}, stderr: "Talos answers at "},
+		{args: []string{"server", "boot", name, "--wait"}, stderr: "Talos responds at "},
 	} {
 		stdout, stderr, code := cs.runCLI(t, step.args...)
 		if code != step.code || !strings.Contains(stdout, step.stdout) || !strings.Contains(stderr, step.stderr) {

@@ -127,7 +127,7 @@ func (d *demoProcess) readEnv() map[string]string {
 	return values
 }
 
-const staysUpMessage = "It stays up"
+const staysUpMessage = "The demo keeps running"
 
 // occupyDefaultPort holds port 8080 until the tests end, so that programs must find another one.
 var occupyDefaultPort = sync.OnceValue(func() net.Listener {
@@ -230,7 +230,7 @@ func TestADemoThatCannotSucceedSaysWhy(t *testing.T) {
 		{"the folder is a file", []string{"--once", "--dir", filepath.Join(somebodys, "thesis.txt")}, 3, "--dir: "},
 		{"the folder cannot be made", []string{"--once", "--dir", "/proc/demo"}, 3, "--dir: "},
 		{"the folder may not be written to", []string{"--once", "--dir", readOnlyDir(t)}, 3, "--dir: "},
-		{"the folder holds something else", []string{"--once", "--dir", somebodys}, 6, "is not empty and no demo made it"},
+		{"the folder holds something else", []string{"--once", "--dir", somebodys}, 6, "is not empty and was not created by a demo"},
 		{"the address is taken", []string{"--once", "--listen", taken.Addr().String()}, 3, "address already in use"},
 		{"no servers", []string{"--once", "--servers", "0"}, 2, "--servers 0"},
 		{"too many servers", []string{"--once", "--servers", "100000"}, 3, "1 to 2000"},
@@ -298,7 +298,7 @@ func TestDemosDoNotDisturbEachOther(t *testing.T) {
 	dropPrivileges(t, c, filepath.Dir(a.dir))
 	out, err := c.CombinedOutput()
 	var exit *exec.ExitError
-	if !errors.As(err, &exit) || exit.ExitCode() != 5 || !strings.Contains(string(out), "a demo runs in --dir "+a.dir) {
+	if !errors.As(err, &exit) || exit.ExitCode() != 5 || !strings.Contains(string(out), "a demo is already running in --dir "+a.dir) {
 		t.Errorf("a second demo in one folder: %v %s", err, out)
 	}
 	for _, d := range []*demoProcess{a, b} {

@@ -10,7 +10,7 @@ func TestDownUndoesUpAndUpWorksAgain(t *testing.T) {
 	t.Parallel()
 	u := startNewUser(t)
 	u.lab.sim.AddCloud(u.lab.token, "rented")
-	u.expect("talos-manager down prod --yes", 4, "has no manager")
+	u.expect("talos-manager down prod --yes", 4, "no local manager")
 	u.expect("export HCLOUD_TOKEN="+u.lab.token, 0)
 	u.expect(`mkdir .kube && echo '{apiVersion: v1, kind: Config, contexts: [{name: admin@prod-7, context: {cluster: other}}], `+
 		`clusters: [{name: other, cluster: {}}]}' >.kube/config`, 0)

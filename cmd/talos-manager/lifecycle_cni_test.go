@@ -76,7 +76,7 @@ func (l *lifecycle) wantExit(want int, text string, args ...string) {
 
 func (c *clusterModel) awaitSchedulingWarning(want bool) {
 	c.await(func() error {
-		if got := c.record().Condition; got.Code != "healthy" || strings.Contains(got.Why, "no ordinary pod") != want {
+		if got := c.record().Condition; got.Code != "healthy" || strings.Contains(got.Why, "no workloads") != want {
 			return fmt.Errorf("the condition is %+v, want a warning: %t", got, want)
 		}
 		return nil

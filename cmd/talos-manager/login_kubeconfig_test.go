@@ -161,10 +161,10 @@ func TestKubectlHasAccessThatEndsWithThePerson(t *testing.T) {
 	for age, code := range map[time.Duration]int{25 * time.Minute: 0, 30*time.Minute + time.Second: 1} {
 		behind.Store(int64(age))
 		bob.forgetCertificates()
-		bob.want("kubectl get --raw /api/v1/secrets", code, []string{"SecretList", "You must be logged in"}[code], "the clocks of this computer and the manager differ")
+		bob.want("kubectl get --raw /api/v1/secrets", code, []string{"SecretList", "You must be logged in"}[code], "the local clock differs from the manager's")
 	}
 
 	manager.Close()
 	bob.forgetCertificates()
-	bob.want("kubectl get --raw /api/v1/nodes", 1, "the manager at "+manager.URL+" does not answer", "talosctl kubeconfig")
+	bob.want("kubectl get --raw /api/v1/nodes", 1, "the manager at "+manager.URL+" is unreachable", "talosctl kubeconfig")
 }

@@ -38,7 +38,7 @@ func TestAManagerMovesWithAllItKnows(t *testing.T) {
 	r.expect(3, "does not run on", key, r.moveArgs("root@server", "--binary", r.dir+"/key.pub")...)
 	r.expect(6, "add --yes", key, r.moveArgs("root@server", "--yes=false")...)
 	r.write(r.root+remoteData+"/seal.key", "another manager's")
-	r.expect(5, "a manager already", key, r.moveArgs("root@server")...)
+	r.expect(5, "already appears to have a manager", key, r.moveArgs("root@server")...)
 	r.remove(r.root + remoteData + "/seal.key")
 	r.write(r.root+remoteData+".move-other-1/data/move-id", "other-1")
 	r.expect(5, "the move of another data folder", key, r.moveArgs("root@server")...)
@@ -128,7 +128,7 @@ func TestAnInterruptedMoveIsFinishedByTheSameCommand(t *testing.T) {
 	r.expect(1, "Nothing has moved", fault("receive-data interrupt"), move...)
 	r.expect(-1, "", fault("receive-data kill-after"), move...)
 	r.expectNoStartHere(6, "is moving")
-	r.expect(8, "may run here again", nil, r.moveArgs("root@stranger")...)
+	r.expect(8, "the local manager can run again", nil, r.moveArgs("root@stranger")...)
 	r.local.start()
 	createConfig("second")
 
@@ -149,7 +149,7 @@ func TestAnInterruptedMoveIsFinishedByTheSameCommand(t *testing.T) {
 		t.Fatal("a manager has started too early")
 	}
 
-	r.expect(8, "may run there", fault("start lose-answer"), move...)
+	r.expect(8, "may be running there", fault("start lose-answer"), move...)
 	r.expectNoStartHere(6, "is moving")
 	r.write(r.root+"/run/journal", "level=ERROR msg=\"there is no certificate\"\n")
 	out := r.expect(8, "runs on root@server, but is not reachable", []string{"SSL_CERT_FILE="}, r.moveArgs("root@server", "--timeout=1s")...)

@@ -32,13 +32,13 @@ func apiFaultCases() []apiFaultCase {
 	all := []apiFaultCase{
 		{"a token that was revoked", false, status(401, "unauthorized"), 7, "words of the API (unauthorized", 3},
 		{"a token that may not read", false, status(403, "forbidden"), 7, "words of the API (forbidden", 3},
-		{"429", false, status(429, "rate_limit_exceeded"), 9, "used up until", 1},
+		{"429", false, status(429, "rate_limit_exceeded"), 9, "exhausted until", 1},
 		{"409", false, status(409, "conflict"), 5, "words of the API (conflict", 3},
 		{"500", false, status(500, "server_error"), 8, "words of the API (server_error", 3},
 		{"503", false, status(503, "maintenance"), 8, "words of the API (maintenance", 3},
 		{"500 of a proxy", false, status(500, ""), 8, "status code 500", 3},
-		{"401", true, status(401, "UNAUTHORIZED"), 7, "the login of webservice user #ws+case7 was refused", 1},
-		{"rate limit", true, status(403, "RATE_LIMIT_EXCEEDED"), 9, "used up until", 3}, // each part of the API has its own budget
+		{"401", true, status(401, "UNAUTHORIZED"), 7, "the login of webservice user #ws+case7 was rejected", 1},
+		{"rate limit", true, status(403, "RATE_LIMIT_EXCEEDED"), 9, "exhausted until", 3}, // each part of the API has its own budget
 		{"409", true, status(409, "CONFLICT"), 5, "409 CONFLICT", 3},
 		{"500", true, status(500, "INTERNAL_ERROR"), 8, "500 INTERNAL_ERROR", 3},
 		{"503", true, status(503, "MAINTENANCE"), 8, "503 MAINTENANCE", 3},
@@ -54,7 +54,7 @@ func apiFaultCases() []apiFaultCase {
 	return append(all,
 		apiFaultCase{"nothing is listed any more", false, body(hetzner.EmptyListing), 8, "incomplete: page 1 has only 0 of 4 servers", 3},
 		apiFaultCase{"half of the servers are listed", false, body(hetzner.PartialPage), 8, "incomplete: page 1 has only 2 of 4 servers", 3},
-		apiFaultCase{"nothing is listed any more", true, body(hetzner.EmptyListing), 6, "lists no servers, though some are known: nothing was changed", 5})
+		apiFaultCase{"nothing is listed any more", true, body(hetzner.EmptyListing), 6, "lists no servers, although some are known: nothing was changed", 5})
 }
 
 // Each fault lasts through one account check and two syncs. The error must name the account and the next step, the servers must
@@ -137,11 +137,11 @@ func TestAnAddressBlockedByRobotIsReported(t *testing.T) {
 	}
 	for i := range 3 {
 		stderr, code := add(i, "guess")
-		assertCommandFailed(t, "account add", code, stderr, 7, "was refused")
+		assertCommandFailed(t, "account add", code, stderr, 7, "was rejected")
 	}
 
 	stderr, code := add(3, f.logins[3].Password) // there is no way to know whether it is right
-	assertCommandFailed(t, "account add", code, stderr, 7, "If they are right, `talos-manager account check` tries them after ")
+	assertCommandFailed(t, "account add", code, stderr, 7, "If they are correct, `talos-manager account check` retries them after ")
 	for range 3 {
 		_, stderr, code = f.manager.run("account", "check", good) // this login has worked before
 		assertCommandFailed(t, "account check", code, stderr, 8, "blocked this address")

@@ -90,7 +90,7 @@ func TestThreeInstallsSurviveARestartOfPostgres(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err := p.client.Operation(ctx, ops[0].ID)
-		if e := new(client.Error); !errors.As(err, &e) || e.Kind != client.Unavailable || !strings.Contains(e.Message, "does not answer") || e.Hint == "" {
+		if e := new(client.Error); !errors.As(err, &e) || e.Kind != client.Unavailable || !strings.Contains(e.Message, "is unreachable") || e.Hint == "" {
 			t.Errorf("without its database it says: %v", err)
 		}
 		if err := server.Start(); err != nil {

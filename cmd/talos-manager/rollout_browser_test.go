@@ -30,18 +30,18 @@ func (l *lab) rebootByClicks(t *testing.T, b *webtest.Tab, c *client.Client) {
 	b.WaitForText("Reboot 5 nodes", "default/shop-")
 	takeScreenshots(b, "rollout-plan")
 	b.ClickText("Reboot 5 nodes")
-	b.WaitForText("Stop after these nodes")
+	b.WaitForText("Stop after current nodes")
 	b.ClickText("Pause")
-	b.WaitForText("No other node starts")
+	b.WaitForText("No more nodes start")
 	takeScreenshots(b, "rollout-paused")
 	b.ClickText("Resume")
-	b.WaitUntil("it is resumed", `!document.body.innerText.includes("No other node starts")`)
+	b.WaitUntil("it is resumed", `!document.body.innerText.includes("No more nodes start")`)
 
 	const (
 		asker = `(document.querySelector(".asks form")?.getAttribute("action") ?? "")`
 		over  = `document.body.innerText.includes("5 of 5 done")`
 	)
-	b.WaitForText("1 pod cannot leave node", "kubectl -n default edit pdb shop")
+	b.WaitForText("1 pod cannot be evicted from node", "kubectl -n default edit pdb shop")
 	for !webtest.Eval[bool](b, over) { // the pod may start on the next node
 		answered := webtest.Eval[string](b, asker)
 		b.ClickText("Continue anyway")

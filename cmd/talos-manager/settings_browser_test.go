@@ -22,12 +22,12 @@ func (l *lab) changeSettingsByClicks(t *testing.T, b *webtest.Tab, c *client.Cli
 	}
 
 	b.Navigate("/layers/cluster/" + cluster.ID)
-	b.WaitForText("5 nodes do not run the saved settings yet")
+	b.WaitForText("5 nodes do not run the saved machine config yet")
 	takeScreenshots(b, "not-applied")
 	b.ClickText("Apply to 5 nodes…")
-	b.WaitForText("In effect: machine.sysctls", "Before a node reboots, its pods move")
+	b.WaitForText("In effect: machine.sysctls", "A node that needs a reboot is drained first")
 	takeScreenshots(b, "apply")
-	b.ClickText("Apply the settings to 5 nodes")
+	b.ClickText("Apply machine config to 5 nodes")
 	eventually(t, "all nodes run the settings", func() bool {
 		now, err := c.Layer(ctx, layer)
 		return err == nil && len(now.NotOn) == 0
@@ -41,14 +41,14 @@ func (l *lab) changeSettingsByClicks(t *testing.T, b *webtest.Tab, c *client.Cli
 		t.Fatal(err)
 	}
 	b.Navigate("/servers/" + worker.ID + "/config")
-	b.ClickText("Compare with the node")
-	b.WaitForText("The node runs another config", "only on the node")
+	b.ClickText("Check for drift")
+	b.WaitForText("The node is out of sync", "only on the node")
 	takeScreenshots(b, "differs")
-	b.ClickText("Take what the node runs into the settings…")
-	b.WaitForText("all 5 nodes run the same")
+	b.ClickText("Accept running config…")
+	b.WaitForText("all 5 nodes match")
 	takeScreenshots(b, "accept")
-	b.ClickText("Take it into the settings")
-	b.WaitForText("Saved in the settings of cluster " + clusterName)
+	b.ClickText("Accept and save")
+	b.WaitForText("Updated cluster " + clusterName)
 	if now, err := c.Layer(ctx, layer); err != nil || len(now.NotOn) > 0 || len(now.Patches) != 1 {
 		t.Errorf("the settings are %+v, %v", now, err)
 	}

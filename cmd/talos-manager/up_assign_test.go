@@ -26,7 +26,7 @@ func TestUpAssignsServersOnAnOlderManager(t *testing.T) {
 	u := startNewUser(t)
 	u.lab.sim.AddCloud(u.lab.token, "db.fsn.example.com")
 	u.lab.sim.AddCloud(u.lab.token, "db.hel.example.com")
-	u.expect("HCLOUD_TOKEN="+u.lab.token+" talos-manager up --servers nobody --yes", 4, "runs in the background now")
+	u.expect("HCLOUD_TOKEN="+u.lab.token+" talos-manager up --servers nobody --yes", 4, "Started a manager in the background")
 
 	running, _ := app.FindRunning(u.dataDir)
 	manager, err := url.Parse(running.URL)
@@ -41,7 +41,7 @@ func TestUpAssignsServersOnAnOlderManager(t *testing.T) {
 
 	u.expect("token=$(talos-manager token create older -o jsonpath=.token)", 0)
 	up := "talos-manager up prod --yes --token $token --url " + older.URL
-	u.expect(up+" --servers all", 0, "New cluster prod, at https://", "is called db.")
+	u.expect(up+" --servers all", 0, "New cluster prod, at https://", "is named db.")
 	u.expectReadyNodes("db", "db-hel-example-com")
 
 	// The record of a removed cluster has no endpoint.
