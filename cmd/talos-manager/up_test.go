@@ -98,7 +98,7 @@ func TestTheFirstPageLeadsToKubectl(t *testing.T) {
 			screen += u.run(c)
 		}
 	}
-	for _, want := range []string{`(?s)no\s+one-time\s+code.*\[y/N\]`, `instead, answer new`, `firewall +on`, `Cluster first is healthy`, `open ports`, `cp-1 +Ready +control-plane`, `worker-1 +Ready`} {
+	for _, want := range []string{`(?s)no\s+one-time\s+code.*\[y/N\]`, `instead, enter new`, `firewall +enabled`, `Cluster first is healthy`, `open ports`, `cp-1 +Ready +control-plane`, `worker-1 +Ready`} {
 		if !regexp.MustCompile(want).MatchString(screen) {
 			t.Errorf("%s is missing:\n%s", want, screen)
 		}
@@ -108,18 +108,18 @@ func TestTheFirstPageLeadsToKubectl(t *testing.T) {
 	}
 
 	u.expect("talos-manager firewall enable first --port web --yes --wait && talos-manager firewall show first", 0, "firewall: on", "web workers tcp 80,443")
-	u.expect("talos-manager up --firewall=false", 2, "is for a new cluster")
+	u.expect("talos-manager up --firewall=false", 2, "applies only to a new cluster")
 
 	// The computer restarts, and the user has switched to another context.
 	u.killManager()
 	u.expectReadyNodes("cp-1", "worker-1")
 	u.expect("kubectl config set-context other --cluster first && kubectl config use-context other && cp .kube/config before", 0)
 	u.expect("talos-manager server list", 8, "start it again: talos-manager up")
-	u.expect("talos-manager up", 0, "runs in the background now", "Cluster first is healthy", "kubectl --context admin@first get nodes")
+	u.expect("talos-manager up", 0, "Started a manager in the background", "Cluster first is healthy", "kubectl --context admin@first get nodes")
 	u.expect("diff before .kube/config && kubectl config use-context admin@first", 0)
 	u.expectInstalls(2)
 
-	u.expect("talos-manager up second --yes", 4, "there is no free server")
+	u.expect("talos-manager up second --yes", 4, "no servers are available")
 	u.reply("Location [fsn1]", "mars", "Location", "", "Server type", "cpx32", "Number of servers in cluster second [2]", "", "Create 2 servers for 71.98 EUR net", "n")
 	u.expect("talos-manager up second", 2, `"mars" is not in the list`, "cpx32 4 amd64 8 GB 160 GB 35.99 EUR", "nothing was done")
 	u.expect("talos-manager up second --servers worker-1 --yes", 6, "it belongs to cluster first")
@@ -127,9 +127,9 @@ func TestTheFirstPageLeadsToKubectl(t *testing.T) {
 	// The manager loses its data. A new one must leave the running nodes alone. A Cloud firewall would keep it from their rescue systems.
 	u.expect("talos-manager firewall disable first --yes --wait", 0)
 	u.killManager()
-	u.expect("rm -r .local && talos-manager up", 4, "is not in "+u.dataDir, "talos-manager context remove local")
+	u.expect("rm -r .local && talos-manager up", 4, "is no longer in "+u.dataDir, "talos-manager context remove local")
 	u.expect("talos-manager context remove local && export HCLOUD_TOKEN="+u.lab.token, 0)
-	u.expect("talos-manager up --servers all --yes", 4, "nodes of another Talos cluster: cp-1, worker-1", "no free server")
+	u.expect("talos-manager up --servers all --yes", 4, "nodes of another Talos cluster: cp-1, worker-1", "no unassigned server")
 	u.expect("talos-manager up --servers worker-1 --yes", 6, "talos-manager server rescue worker-1 --wait")
 	u.expectReadyNodes("cp-1", "worker-1")
 	u.expect("talos-manager server rescue worker-1 --wait --yes", 0)
@@ -147,10 +147,10 @@ func TestUpInAScriptSurvivesKillsAndAFailedInstall(t *testing.T) {
 
 	u.expect("talos-manager up </dev/null", 2, "set HCLOUD_TOKEN", "add --servers", "add --yes")
 	u.expect("talos-manager up --token "+u.lab.token, 2, "--token-stdin")
-	u.expect("talos-manager up --url http://"+taken, 8, "does not answer")
+	u.expect("talos-manager up --url http://"+taken, 8, "is unreachable")
 	u.expect("test ! -e .local", 0)
 
-	u.expect("HCLOUD_TOKEN="+strings.Repeat("x", 64)+" "+up, 7, "comes from HCLOUD_TOKEN")
+	u.expect("HCLOUD_TOKEN="+strings.Repeat("x", 64)+" "+up, 7, "token from HCLOUD_TOKEN")
 	u.checkListensOnLoopbackOnly(taken)
 	u.expect("echo "+u.lab.token+" | talos-manager up prod --token-stdin --servers all", 6, "control planes a workers b", "add --yes")
 	u.expect("talos-manager cluster list", 0, "no clusters")
@@ -159,14 +159,14 @@ func TestUpInAScriptSurvivesKillsAndAFailedInstall(t *testing.T) {
 	plane.SetFaults(func(f *world.Faults) { f.DiskFails = true })
 	u.expect(up+" >first 2>&1 & first=$!; "+up+" >second 2>&1 & second=$!", 0)
 	u.expect("until grep -q '^[0-9:]*  a  ' first; do sleep 0.05; done; kill -9 $first; wait $second", 10)
-	u.expect("cat second", 0, `server.install a failed at "write the image"`, "To try again")
+	u.expect("cat second", 0, `server.install a failed at "write the image"`, "To retry")
 
 	// The manager is killed during the next attempt.
 	plane.SetFaults(func(f *world.Faults) { f.DiskFails = false })
 	u.expect(up+" >third 2>&1 & until grep -q '^[0-9:]*  a  ' third; do sleep 0.05; done", 0)
 	u.killManager()
 	u.expect("wait $!", 8)
-	u.expect("cat third", 0, "try again a", "the manager has stopped", "talos-manager up prod --servers all --yes")
+	u.expect("cat third", 0, "retry a", "the manager has stopped", "talos-manager up prod --servers all --yes")
 
 	late := u.lab.sim.AddCloud(u.lab.token, "rented-later")
 	u.expect(`mkdir -p .kube && echo '{apiVersion: v1, kind: Config, current-context: work, contexts: [{name: work, context: {cluster: prod}}], `+
@@ -210,7 +210,7 @@ func TestUpSaysWhyItsManagerDoesNotStart(t *testing.T) {
 	serve(" --backup-dir daily --backup-keep 14 --password a-long-secret")
 	u.expect("talos-manager up", 6, "would drop: BACKUP_DIR, BASIC_AUTH_PASSWORD hint", "talos-manager serve --data-dir "+u.dataDir)
 	serve("")
-	u.expect("HCLOUD_TOKEN="+u.lab.token+" talos-manager up --yes", 4, "runs in the background now", "no free server")
+	u.expect("HCLOUD_TOKEN="+u.lab.token+" talos-manager up --yes", 4, "Started a manager in the background", "no servers are available")
 	u.killManager()
 
 	u.expect(`echo '{"state": "done", "server": "root@tools", "url": "https://manager.example.com"}' >`+filepath.Join(u.dataDir, app.MoveMarkFile), 0)
@@ -239,14 +239,14 @@ func TestUpAsksForDisksAndNeverWipesOnYes(t *testing.T) {
 	}
 
 	u.expect("talos-manager up --servers all --yes --answer smallest </dev/null", 11, "--answer db.hel.example.com="+serial)
-	u.reply("Disk of db.hel", "2", "Disk of db.hel", "y", "Disk of db.hel", "smallest", "Disk of db.hel", "")
-	u.expect("talos-manager up --yes --answer smallest", 11, "ALL OF THIS IS LOST", "has deleted nothing")
-	u.expect("talos-manager up --yes --answer smallest --answer hide --answer db.fsn.example.com="+blank.Disks[0].Serial+" </dev/null", 11, "has a question")
+	u.reply("Disk for db.hel", "2", "Disk for db.hel", "y", "Disk for db.hel", "smallest", "Disk for db.hel", "")
+	u.expect("talos-manager up --yes --answer smallest", 11, "WILL BE ERASED", "has deleted nothing")
+	u.expect("talos-manager up --yes --answer smallest --answer hide --answer db.fsn.example.com="+blank.Disks[0].Serial+" </dev/null", 11, "needs input, but there is no terminal")
 	if used.Disks[0].BytesWritten()+used.Disks[1].BytesWritten() != before {
 		t.Fatal("a disk with data was written without its serial number")
 	}
 
-	u.reply("Disk of db.hel", serial)
+	u.reply("Disk for db.hel", serial)
 	u.expect("talos-manager up --answer smallest", 0, "is healthy")
 	u.expectReadyNodes("db", "db-hel-example-com")
 	if blank.Disks[0].BytesWritten() == 0 || blank.Disks[1].BytesWritten() > 0 || used.Disks[0].BytesWritten() != other {
