@@ -98,8 +98,8 @@ func TestAConfigWithOtherKeysGivesNoSecrets(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, tc := range []struct{ why, old, new, text string }{
-		{"what talosctl 1.14 makes of an AES-CBC key", "name: key2", "name: key1", "talosctl 1.14 writes it so"},
-		{"a key that was rotated", "name: key2", "name: key3", "a name of its own"},
+		{"what talosctl 1.14 makes of an AES-CBC key", "name: key2", "name: key1", "talosctl 1.14 generates it"},
+		{"a key that was rotated", "name: key2", "name: key3", "a custom name"},
 		{"another provider", "secretbox:", "aesgcm:", "aesgcm"},
 		{"more than Secrets", "- secrets\n", "- secrets\n              - configmaps\n", "more than Secrets"},
 	} {

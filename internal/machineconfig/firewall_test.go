@@ -26,8 +26,8 @@ func TestIngressRulesThatBlockManagerOrPeersAreFound(t *testing.T) {
 		return nodeCheckCase{name: name, role: fleet.ControlPlane, runningPatches: []string{}, dhcpAddress: has, patches: []string{block + ingressRule("open", open, all) + patch}, want: want}
 	}
 	runNodeCheckCases(t, []nodeCheckCase{
-		worker("all is closed", block, "refused: patch 1: line 3", "port 50000 (Talos' API) to everybody", "{subnet: 203.0.113.9/32}"),
-		worker("the manager may be a peer", block+kubeSpan, "warning:", "to everybody"),
+		worker("all is closed", block, "refused: patch 1: line 3", "port 50000 (the Talos API) to all sources", "{subnet: 203.0.113.9/32}"),
+		worker("the manager may be a peer", block+kubeSpan, "warning:", "to all sources"),
 		worker("a private network only", block+ingressRule("a", "50000", lan), "warning: patch 1", "to public addresses"),
 		worker("a mesh only", block+ingressRule("a", "50000-50001", "{subnet: 100.64.0.0/10}, {subnet: 'fd00::/8'}"), "to public addresses"),
 		worker("IPv6 only", block+ingressRule("a", "50000", "{subnet: '::/0'}"), "to the address family"),
@@ -56,7 +56,7 @@ func TestAddressesAndRoutesThatCutANodeOffAreFound(t *testing.T) {
 	const (
 		dhcp   = "---\napiVersion: v1alpha1\nkind: DHCPv4Config\nname: "
 		onLink = "{destination: 203.0.113.1/32}, "
-		lost   = "does not have the address at which the manager reaches the node"
+		lost   = "lacks the address that the manager connects to"
 	)
 	link := func(address, routes string) string {
 		return "apiVersion: v1alpha1\nkind: LinkConfig\nname: eth0\naddresses: [{address: " + address + "}]\nroutes: [" + routes + "]\n"
@@ -72,7 +72,7 @@ func TestAddressesAndRoutesThatCutANodeOffAreFound(t *testing.T) {
 		node("DHCP on the private card only", dhcp+"enp7s0", lost),
 		node("another address", link("203.0.113.12/24", "{gateway: 203.0.113.1}"), lost),
 		node("no default route", link("203.0.113.11/24", ""), "no default route", "static-address"),
-		node("a gateway that is not on the link", link("203.0.113.11/32", "{gateway: 203.0.113.1}"), "the kernel refuses the route"),
+		node("a gateway that is not on the link", link("203.0.113.11/32", "{gateway: 203.0.113.1}"), "the kernel rejects the route"),
 		node("a /32", link("203.0.113.11/32", onLink+"{gateway: 203.0.113.1}")),
 		node("the old form without DHCP", device("interface: eth0, mtu: 1400"), lost),
 		node("the old form for all cards", device("deviceSelector: {physical: true}, mtu: 1400"), lost),
@@ -85,7 +85,7 @@ func TestAddressesAndRoutesThatCutANodeOffAreFound(t *testing.T) {
 	in := newInput(t, newerTalos, DefaultKubernetesFor(newerTalos), fleet.Worker, Patch{"static", link("203.0.113.11/24", "{gateway: 203.0.113.2}")})
 	in.Variables["gateway"] = "203.0.113.1"
 	v, err := NewCache(1<<20).CheckForNode(t.Context(), in, Node{Address: "203.0.113.11"})
-	if err != nil || !strings.Contains(fmt.Sprint(v.Warnings), "203.0.113.2, which is not the gateway") {
+	if err != nil || !strings.Contains(fmt.Sprint(v.Warnings), "203.0.113.2, which is not the server's gateway") {
 		t.Errorf("another gateway: %v, %v", v.Warnings, err)
 	}
 }

@@ -20,7 +20,7 @@ var (
 // followHint edits a patch exactly as the error's hint says. It returns "" if that takes human judgement.
 func followHint(text string, refusal error) string {
 	hint := fleet.HintOf(refusal)
-	for _, before := range []string{"which makes what is missing: ", "or a strategic merge patch: "} {
+	for _, before := range []string{"which creates missing fields: ", "or a strategic merge patch: "} {
 		if _, merge, found := strings.Cut(hint, before); found && !strings.Contains(merge, "…") {
 			return merge + "\n"
 		}
@@ -30,7 +30,7 @@ func followHint(text string, refusal error) string {
 		return strings.Join(slices.Delete(strings.Split(text, "\n"), line-1, line), "\n")
 	}
 	for _, section := range []string{"machine", "cluster"} {
-		if hint == "put it below `"+section+":`" {
+		if hint == "put it under `"+section+":`" {
 			return section + ":\n  " + strings.ReplaceAll(strings.TrimSpace(text), "\n", "\n  ") + "\n"
 		}
 	}

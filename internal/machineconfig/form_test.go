@@ -49,13 +49,13 @@ func TestAnUpgradeKeepsTheFormOfConfigs(t *testing.T) {
 func TestHintForNewerDocumentNamesTheNewerForm(t *testing.T) {
 	t.Parallel()
 	for document, older := range map[string]string{
-		"kind: KubeProxyConfig\nenabled: false\n": "write cluster.proxy.disabled",
-		"kind: KubeNetworkConfig\npodSubnets: [10.244.0.0/16]\nserviceSubnets: [10.96.0.0/12]\ndnsDomain: cluster.local\n": "write cluster.network.podSubnets",
+		"kind: KubeProxyConfig\nenabled: false\n": "use cluster.proxy.disabled",
+		"kind: KubeNetworkConfig\npodSubnets: [10.244.0.0/16]\nserviceSubnets: [10.96.0.0/12]\ndnsDomain: cluster.local\n": "use cluster.network.podSubnets",
 		"kind: KubeFlannelCNIConfig\nbackendType: vxlan\nbackendPort: 4789\n":                                              "machine: or cluster:",
-		"kind: DiscoveryServiceConfig\nname: own\nendpoint: https://discovery.example.org/\n":                              "write cluster.discovery.registries.service.endpoint",
-		"kind: KubePrismConfig\nport: 7445\n":                                                                              "write machine.features.kubePrism.port",
-		"kind: KubeClusterConfig\nclusterName: prod\nendpoint: https://203.0.113.8:6443\n":                                 "write cluster.clusterName",
-		"kind: KubeletConfig\nextraArgs: {v: \"3\"}\n":                                                                     "write machine.kubelet.extraArgs",
+		"kind: DiscoveryServiceConfig\nname: own\nendpoint: https://discovery.example.org/\n":                              "use cluster.discovery.registries.service.endpoint",
+		"kind: KubePrismConfig\nport: 7445\n":                                                                              "use machine.features.kubePrism.port",
+		"kind: KubeClusterConfig\nclusterName: prod\nendpoint: https://203.0.113.8:6443\n":                                 "use cluster.clusterName",
+		"kind: KubeletConfig\nextraArgs: {v: \"3\"}\n":                                                                     "use machine.kubelet.extraArgs",
 	} {
 		in := newInput(t, "v1.14.1", "v1.36.3", fleet.ControlPlane, Patch{`config prod, patch "all"`, "apiVersion: v1alpha1\n" + document})
 		in.Form = "v1.13.9"

@@ -15,7 +15,7 @@ func TestHintsForTheGuidesWorkAsWritten(t *testing.T) {
 	} {
 		in := newInput(t, "v1.13.9", "v1.36.3", fleet.ControlPlane, Patch{`config prod, patch "all"`, tc.patch})
 		_, err := Render(in)
-		_, merge, found := strings.Cut(fleet.HintOf(err), "what is missing: ")
+		_, merge, found := strings.Cut(fleet.HintOf(err), "creates missing fields: ")
 		if !found || !strings.Contains(merge, tc.want) {
 			t.Errorf("%s: %v (%s)", tc.why, err, fleet.HintOf(err))
 			continue
@@ -27,7 +27,7 @@ func TestHintsForTheGuidesWorkAsWritten(t *testing.T) {
 	}
 	for _, dots := range []string{"machine:\n  ...\n  sysctls: {a: b}\n", "machine:\n  sysctls: {a: b}\n  …\n"} {
 		in := newInput(t, "v1.13.9", "v1.36.3", fleet.Worker, Patch{`config prod, patch "all"`, dots})
-		expectError(t, "the line of what is left out", in, "stands for what a guide leaves out", "remove line")
+		expectError(t, "the line of what is left out", in, "is a placeholder for omitted lines", "remove line")
 	}
 }
 

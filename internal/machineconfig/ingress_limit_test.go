@@ -48,8 +48,8 @@ func TestPatchesThatMeetTheFirewallAreWarnedOf(t *testing.T) {
 		{old, 7, "---\napiVersion: v1alpha1\nkind: KubeSpanConfig\nenabled: true\n", pushedOut},
 		{mended, 7, ownRules(9), ""},
 		{old, 0, ownRules(8), ""},
-		{old, 0, ownRules(9), "can hang in its boot"},
-		{mended, 0, ingressRule("talos-manager-web", "80", "{subnet: 0.0.0.0/0}"), "a copy of a firewall's rules"},
+		{old, 0, ownRules(9), "can hang at boot"},
+		{mended, 0, ingressRule("talos-manager-web", "80", "{subnet: 0.0.0.0/0}"), "a static copy of firewall rules"},
 	} {
 		result, err := NewCache(1<<20).CheckForNode(t.Context(), inputWithRules(t, c.talos, c.firewall, c.patch), Node{Address: "203.0.113.11"})
 		got := fmt.Sprint(slices.Concat(result.Refusals, result.Warnings))
@@ -66,7 +66,7 @@ func TestNoOlderTalosGetsRulesThatHangItsBoot(t *testing.T) {
 		hangs         bool
 	}{{8, 0, "v1.13.8", false}, {9, 0, "v1.13.8", true}, {7, 2, "v1.13.0", true}, {0, 9, "v1.13.8", true}, {9, 9, "v1.13.9", false}} {
 		config, err := Render(inputWithRules(t, "v1.13.10", c.firewall, ownRules(c.own)))
-		if why := IncompatibilityReason(config, "v1.13.10", c.to); err != nil || strings.Contains(why, "hang in its boot") != c.hangs {
+		if why := IncompatibilityReason(config, "v1.13.10", c.to); err != nil || strings.Contains(why, "hang at boot") != c.hangs {
 			t.Errorf("%+v: %q, %v", c, why, err)
 		}
 	}

@@ -32,13 +32,13 @@ func TestTheLintRefusesWhatASaveRefuses(t *testing.T) {
 		{"a VLAN that there is not", "v1.14.1", "apiVersion: v1alpha1\nkind: VLANConfig\nname: vlan4000\nvlanID: 5000\nparent: eth0\n", "between 1 and 4094", 4},
 		{"an address that is none", "v1.13.9", "machine:\n  network:\n    interfaces:\n      - interface: eth0\n        addresses: [10.0.0.300/24]\n", "10.0.0.300", 5},
 		{"an image that is too old", "v1.14.1", "apiVersion: v1alpha1\nkind: KubeletConfig\nimage: ghcr.io/siderolabs/kubelet:v1.29.3\n", "too old", 3},
-		{"a file that stops each boot", "v1.11.6", "machine:\n  files:\n    - {path: /data/x, op: create, permissions: 0o644, content: ''}\n", "/var only", 3},
+		{"a file that stops each boot", "v1.11.6", "machine:\n  files:\n    - {path: /data/x, op: create, permissions: 0o644, content: ''}\n", "only under /var", 3},
 		{"an old field beside its document", "v1.14.1", "machine:\n  kubelet:\n    extraArgs: {max-pods: '200'}\n", "KubeletConfig", 2},
 		{"the same on control planes only", "v1.14.1", "cluster:\n  apiServer:\n    extraArgs: {v: '2'}\n", "KubeAPIServerConfig", 2},
 		{"a document for control planes only", "v1.14.1", "apiVersion: v1alpha1\nkind: KubeSchedulerConfig\nextraArgs: {v: '2'}\n", "", 0},
 		{"the hostname of the guides, for which ours makes way", "v1.14.1", "machine: {network: {hostname: a}}\n", "", 0},
 		{"a variable that somebody will give a value", "v1.13.9", "machine: {nodeLabels: {zone: '${zone}'}}\n", "", 0},
-		{"one that nobody can", "v1.13.9", "machine: {sysctls: {a: '${BIN_PATH} ${ROOT}'}}\n", "and further on ${ROOT}", 1},
+		{"one that nobody can", "v1.13.9", "machine: {sysctls: {a: '${BIN_PATH} ${ROOT}'}}\n", "and also ${ROOT}", 1},
 		{"comments only", "v1.14.1", "# nothing for this node yet\n---\n", "", 0},
 	} {
 		var errors []schema.Finding

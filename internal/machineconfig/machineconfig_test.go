@@ -169,7 +169,7 @@ func TestRenderRefusesAndSaysWhatToDo(t *testing.T) {
 	}{
 		{why: "unknown variable", patch: "machine:\n  sysctls:\n    a: ${nope}\n", text: "line 3, column 8: unknown variable ${nope}", hint: "${hostname}"},
 		{why: "variable without a value", patch: "machine: {sysctls: {a: '${vlan}'}}", text: "${vlan} has no value", change: func(in *Input) { in.Variables["vlan"] = "" }},
-		{why: "no YAML", patch: "machine: [", text: "p: line 2, column 1: no YAML"},
+		{why: "no YAML", patch: "machine: [", text: "p: line 2, column 1: invalid YAML"},
 		{why: "unknown field", patch: "machine: {nosuchfield: 1}", text: "nosuchfield"},
 		{why: "old install section on 1.14", patch: "machine: {install: {wipe: true}}", text: "machine.install", hint: "schematic", change: func(in *Input) {
 			in.Patches = append(in.Patches, Patch{"u", "apiVersion: v1alpha1\nkind: UnattendedInstallConfig\nprovisioning: {diskSelector: {match: 'disk.size > 1u'}}\n"})

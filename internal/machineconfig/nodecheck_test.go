@@ -95,7 +95,7 @@ func TestSubnetsWithoutAnAddressOfTheNodeAreFound(t *testing.T) {
 	runNodeCheckCases(t, []nodeCheckCase{
 		{
 			name: "the kubelet gets no address", role: fleet.Worker, runningPatches: plain, patches: []string{tailscale + "---\n" + validSubnets, tailscale},
-			want: []string{"warning: patch 1: line 9", "is not known to get an address in 10.0.0.0/16"},
+			want: []string{"warning: patch 1: line 9", "has no known address in 10.0.0.0/16"},
 		},
 		{
 			name: "the extension runs already, and brought none", role: fleet.Worker, runningPatches: []string{tailscale}, patches: []string{tailscale, validSubnets},
@@ -120,7 +120,7 @@ func TestSubnetsWithoutAnAddressOfTheNodeAreFound(t *testing.T) {
 		},
 		{
 			name: "the address belongs to the services", role: fleet.Worker, runningPatches: plain, dhcpAddress: "10.100.0.5",
-			patches: []string{nodeConfig + "nodeIP: {validSubnets: [10.100.0.0/16]}"}, want: []string{"refused:", "subnets of pods or services"},
+			patches: []string{nodeConfig + "nodeIP: {validSubnets: [10.100.0.0/16]}"}, want: []string{"refused:", "pod or service subnets"},
 		},
 		{
 			name: "the services have another family", talos: olderTalos, role: fleet.Worker, provider: fleet.HetznerRobot,

@@ -18,14 +18,14 @@ func TestFileErrorsHaveAPositionAndNoValues(t *testing.T) {
 		{"an unknown field in the config", "machine:\n  token: a\n  pass: hunter2\n", valid, "line 3, column 3: no Talos version has machine.pass", "reference"},
 		{"a kubeconfig for a patch", many, "clusters: []\ncontexts: []\nusers: [{token: hunter2}]\n", "p.yaml: it is a kubeconfig", "a patch"},
 		{"an unknown field", many, "machine:\n  pass: hunter2\n", "p.yaml: line 2, column 3: no Talos version has machine.pass", "reference"},
-		{"a wrong type", many, "machine:\n  sysctls: hunter2\n", "p.yaml: line 2, column 12: machine.sysctls wants a map", "reference"},
-		{"a key twice", many, "machine:\n  sysctls: {a: b}\n  sysctls: {a: hunter2}\n", "p.yaml: line 3, column 3: machine.sysctls is there twice", "keep one"},
-		{"tabs", many, "machine:\n\tsysctls: {}\n", "p.yaml: line 2, column 1: no YAML", "no tabs"},
-		{"no text", many, "machine: {sysctls: {a: \"\xff\"}}\n", "p.yaml: line 1 has a letter that is not in UTF-8", "iconv"},
+		{"a wrong type", many, "machine:\n  sysctls: hunter2\n", "p.yaml: line 2, column 12: machine.sysctls must be a map", "reference"},
+		{"a key twice", many, "machine:\n  sysctls: {a: b}\n  sysctls: {a: hunter2}\n", "p.yaml: line 3, column 3: machine.sysctls is already set", "remove one"},
+		{"tabs", many, "machine:\n\tsysctls: {}\n", "p.yaml: line 2, column 1: invalid YAML", "no tabs"},
+		{"no text", many, "machine: {sysctls: {a: \"\xff\"}}\n", "p.yaml: line 1 is not valid UTF-8", "iconv"},
 		{"a variable", many, "machine:\n  network:\n    interfaces: [{vlans: [{vlanId: \"${vlan}\"}]}]\n", "p.yaml: line 3, column 36: ", "config render"},
-		{"JSON operations on documents", many, "- {op: add, path: /machine/sysctls, value: {a: hunter2}}\n", "p.yaml: JSON6902 patches are not supported", "config modernise"},
-		{"an operation that is none", valid, "- {op: put, path: /machine}\n", "p.yaml: ", "compare the path"},
-		{"nothing to delete", many, "machine:\n  sysctls:\n    b: {$patch: delete}\n", "p.yaml: ", "nothing there to delete"},
+		{"JSON operations on documents", many, "- {op: add, path: /machine/sysctls, value: {a: hunter2}}\n", "p.yaml: JSON6902 patches are not supported", "config migrate"},
+		{"an operation that is none", valid, "- {op: put, path: /machine}\n", "p.yaml: ", "check the path"},
+		{"nothing to delete", many, "machine:\n  sysctls:\n    b: {$patch: delete}\n", "p.yaml: ", "nothing to delete"},
 	} {
 		t.Run(tc.why, func(t *testing.T) {
 			_, err := PatchFile([]byte(tc.config), []Patch{{Name: "p0.yaml", Text: valid}, {Name: "p.yaml", Text: tc.patch}})
@@ -73,7 +73,7 @@ func TestGenerateRejectsEmptySecretsAndBadVersions(t *testing.T) {
 		{"no secrets bundle", "secrets bundle: ", "talosctl gen secrets", GenerateOptions{Secrets: []byte("hunter2")}},
 		{"no Kubernetes version", `Kubernetes version "hello"`, "v1.", GenerateOptions{KubernetesVersion: "hello"}},
 		{"a Talos too old", "Talos v1.5.0 is too old", "upgrade", GenerateOptions{TalosVersion: "v1.5.0"}},
-		{"a patch only for workers", "w: JSON6902", "modernise", GenerateOptions{
+		{"a patch only for workers", "w: JSON6902", "config migrate", GenerateOptions{
 			Patches: []Patch{{"all", "machine: {sysctls: {a: b}}"}}, WorkerPatches: []Patch{{"w", `[{"op": "test", "path": "/machine/type", "value": "worker"}]`}},
 		}},
 	} {
@@ -92,7 +92,7 @@ func TestCheckTextAcceptsOnlyConfigsAndPatches(t *testing.T) {
 	if i := slices.IndexFunc(texts, func(s string) bool { return CheckConfigOrPatch([]byte(s)) != nil }); i >= 0 {
 		t.Errorf("%q: %v", texts[i], CheckConfigOrPatch([]byte(texts[i])))
 	}
-	if err := CheckConfigOrPatch([]byte("machine: {}\n---\na: b\n")); err == nil || !strings.HasPrefix(err.Error(), "line 3, column 1: a document with neither") {
+	if err := CheckConfigOrPatch([]byte("machine: {}\n---\na: b\n")); err == nil || !strings.HasPrefix(err.Error(), "line 3, column 1: the document has no kind") {
 		t.Error(err)
 	}
 }

@@ -12,25 +12,25 @@ func TestFilesThatStopEachBootAreRefused(t *testing.T) {
 	const cri = "path: /etc/cri/conf.d/20-customization.part, op: create"
 	for _, tc := range []struct{ why, talos, files, want, instead string }{
 		{"created below /var", "v1.14.1", "path: /var/etc/agent.env, op: create", "", ""},
-		{"created elsewhere", "v1.11.6", "path: /data/proxy/.keep, op: create", "below /var only", "path: /var/data/proxy/.keep"},
-		{"created in /etc", "v1.14.1", "path: /etc/multipath.conf, op: create", "below /var only", "EtcFileConfig with name: multipath.conf"},
-		{"created in /etc, before there were documents", "v1.13.9", "path: /etc/multipath.conf, op: create", "below /var only", "path: /var/etc/multipath.conf"},
-		{"created where Talos writes", "v1.14.1", "path: /etc/kubernetes/authn.yaml, op: create", "below /var only", "path: /var/etc/kubernetes/authn.yaml"},
-		{"created beside containerd's own", "v1.13.9", "path: /etc/cri/conf.d/30-mine.part, op: create", "below /var only", "20-customization.part"},
-		{"created beside containerd's own, by a document", "v1.14.1", "path: /etc/cri/conf.d/30-mine.part, op: create", "below /var only", "CRICustomizationConfig"},
-		{"out of /var by a detour", "v1.13.9", "path: /var/../opt/x, op: create", "below /var only", "path: /var/opt/x"},
+		{"created elsewhere", "v1.11.6", "path: /data/proxy/.keep, op: create", "only under /var", "path: /var/data/proxy/.keep"},
+		{"created in /etc", "v1.14.1", "path: /etc/multipath.conf, op: create", "only under /var", "EtcFileConfig document with name: multipath.conf"},
+		{"created in /etc, before there were documents", "v1.13.9", "path: /etc/multipath.conf, op: create", "only under /var", "path: /var/etc/multipath.conf"},
+		{"created where Talos writes", "v1.14.1", "path: /etc/kubernetes/authn.yaml, op: create", "only under /var", "path: /var/etc/kubernetes/authn.yaml"},
+		{"created beside containerd's own", "v1.13.9", "path: /etc/cri/conf.d/30-mine.part, op: create", "only under /var", "20-customization.part"},
+		{"created beside containerd's own, by a document", "v1.14.1", "path: /etc/cri/conf.d/30-mine.part, op: create", "only under /var", "CRICustomizationConfig"},
+		{"out of /var by a detour", "v1.13.9", "path: /var/../opt/x, op: create", "only under /var", "path: /var/opt/x"},
 		{"containerd's own", "v1.13.9", cri, "", ""},
 		{"a static pod", "v1.13.9", "path: /etc/kubernetes/manifests/x.yaml, op: create", "", ""},
-		{"no op", "v1.13.9", "path: /var/x", "it has no op", "op: create"},
-		{"op in another case", "v1.13.9", "path: /var/x, op: Create", `there is no op "Create"`, "op: create"},
-		{"op of another tool", "v1.13.9", "path: /var/x, op: replace", `there is no op "replace"`, "create, append or overwrite"},
-		{"a folder", "v1.13.9", "path: /var/lib/x/, op: create", "names no file", "/var/"},
-		{"no path", "v1.13.9", "op: create", "names no file", "/var/"},
+		{"no op", "v1.13.9", "path: /var/x", "op is missing", "op: create"},
+		{"op in another case", "v1.13.9", "path: /var/x, op: Create", `unknown op "Create"`, "op: create"},
+		{"op of another tool", "v1.13.9", "path: /var/x, op: replace", `unknown op "replace"`, "create, append or overwrite"},
+		{"a folder", "v1.13.9", "path: /var/lib/x/, op: create", "has no file name", "/var/"},
+		{"no path", "v1.13.9", "op: create", "has no file name", "/var/"},
 		{"what Talos has is changed", "v1.13.9", "path: /etc/nfsmount.conf, op: overwrite", "", ""},
 		{"nothing to append to", "v1.13.9", "path: /var/etc/hosts, op: append", "nothing to append", "op: create"},
 		{"appended to what is created before it", "v1.13.9", "path: /var/x, op: create}, {path: /var/x, op: append", "", ""},
-		{"containerd's own twice", "v1.13.9", cri + "}, {" + cri, "there twice", "into one"},
-		{"containerd's own twice, with documents", "v1.14.1", cri + "}, {" + cri, "there twice", "CRICustomizationConfig"},
+		{"containerd's own twice", "v1.13.9", cri + "}, {" + cri, "listed twice", "into one"},
+		{"containerd's own twice, with documents", "v1.14.1", cri + "}, {" + cri, "listed twice", "CRICustomizationConfig"},
 		{"containerd's own is not there before", "v1.14.1", "path: /etc/cri/conf.d/20-customization.part, op: append", "no such file", "op: create"},
 	} {
 		text := "machine:\n  files: [{" + strings.ReplaceAll(tc.files, "path:", "content: x, permissions: 0o644, path:") + "}]\n"
@@ -45,7 +45,7 @@ func TestTwoPatchesForTheContainerdFileAreRejected(t *testing.T) {
 		return "machine:\n  files:\n    - {content: '" + text + "', path: /etc/cri/conf.d/20-customization.part, op: create}\n"
 	}
 	in := newInput(t, "v1.13.9", "v1.36.3", fleet.Worker, Patch{"metrics", file("[metrics]")}, Patch{`config prod, patch "all"`, file("[plugins]")})
-	expectError(t, "two patches", in, "there twice", "into one")
+	expectError(t, "two patches", in, "listed twice", "into one")
 }
 
 // Since v1.11 a node checks Kubernetes image tags against the versions it supports. The library checks only against the newest Talos.
@@ -63,7 +63,7 @@ func TestImagesOfKubernetesFitTheTalosVersion(t *testing.T) {
 		{"kubelet of the guide", "v1.14.1", document("KubeletConfig", "ghcr.io/siderolabs/kubelet:v1.29.3"), "Kubernetes 1.29.3 is too old", fleet.Worker},
 		{"kubelet that fits", "v1.14.1", document("KubeletConfig", "ghcr.io/siderolabs/kubelet:v1.35.2"), "", fleet.Worker},
 		{"kubelet with a suffix and a digest", "v1.14.1", document("KubeletConfig", "ghcr.io/siderolabs/kubelet:v1.35.2-slim@sha256:"+strings.Repeat("0", 64)), "", fleet.Worker},
-		{"kubelet without a version", "v1.14.1", document("KubeletConfig", "ghcr.io/siderolabs/kubelet:latest"), "no tag with a version", fleet.Worker},
+		{"kubelet without a version", "v1.14.1", document("KubeletConfig", "ghcr.io/siderolabs/kubelet:latest"), "no version tag", fleet.Worker},
 		{"kube-apiserver", "v1.14.1", document("KubeAPIServerConfig", "registry.k8s.io/kube-apiserver:v1.31.9"), "too old", fleet.ControlPlane},
 		{"kube-controller-manager", "v1.14.1", document("KubeControllerManagerConfig", "registry.k8s.io/kube-controller-manager:v1.38.0"), "too new", fleet.ControlPlane},
 		{"kube-scheduler", "v1.14.1", document("KubeSchedulerConfig", "registry.k8s.io/kube-scheduler:v1.31.9"), "too old", fleet.ControlPlane},
@@ -76,7 +76,7 @@ func TestImagesOfKubernetesFitTheTalosVersion(t *testing.T) {
 		{"old, and right for its Talos", "v1.11.6", "machine: {kubelet: {image: 'ghcr.io/siderolabs/kubelet:v1.29.3'}}\n", "", fleet.Worker},
 	} {
 		in := newInput(t, tc.talos, DefaultKubernetesFor(tc.talos), tc.role, Patch{`config prod, patch "all"`, tc.patch})
-		expectError(t, tc.why, in, tc.want, "leave the image out")
+		expectError(t, tc.why, in, tc.want, "omit the image to follow")
 	}
 }
 

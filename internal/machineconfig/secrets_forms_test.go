@@ -84,13 +84,13 @@ func TestSecretsAreReadInEveryFormThatHoldsThem(t *testing.T) {
 	other := secretsWithKeys(t, "b3RoZXJvdGhlcm90", "")
 	for _, tc := range []struct{ why, text, what string }{
 		{"nothing", " \n", "it is empty"},
-		{"a worker's config", worker, "not the config of a control plane"},
-		{"what talm writes for a node", "machine: {type: controlplane}\ncluster: {clusterName: home, controlPlane: {endpoint: 'https://203.0.113.10:6443'}}\n", "without its secrets"},
-		{"two clusters", `{"a": ` + terraform + `, "b": ` + renameBundleKeys(t, other) + `}`, "2 secrets bundles that differ"},
+		{"a worker's config", worker, "not a control plane config"},
+		{"what talm writes for a node", "machine: {type: controlplane}\ncluster: {clusterName: home, controlPlane: {endpoint: 'https://203.0.113.10:6443'}}\n", "config has no secrets"},
+		{"two clusters", `{"a": ` + terraform + `, "b": ` + renameBundleKeys(t, other) + `}`, "2 different secrets bundles"},
 		{"encrypted", strings.ReplaceAll(string(bundle), "token: ", "token: ENC[AES256_GCM,data:"), "encrypted with SOPS"},
-		{"a config as it is shown", strings.ReplaceAll(controlPlane, "key: ", "key: W3NlY3JldF0= # "), "the secrets were taken out of it"},
+		{"a config as it is shown", strings.ReplaceAll(controlPlane, "key: ", "key: W3NlY3JldF0= # "), "its secrets are redacted"},
 		{"a talosconfig", string(made.Talosconfig), "it is a talosconfig"},
-		{"broken", "cluster:\n\tid: x\n certs: {}\n", "line 2, column 1: no YAML"},
+		{"broken", "cluster:\n\tid: x\n certs: {}\n", "line 2, column 1: invalid YAML"},
 		{"something else", "a: b\n", "secrets bundle: it lacks certificates"},
 	} {
 		_, err := ExtractSecrets([]byte(tc.text), now)

@@ -86,15 +86,15 @@ func resolveAliases(n *yaml.Node) *yaml.Node {
 func TestVariableErrorsHaveAPosition(t *testing.T) {
 	v := Variables{"hostname": "a", "vlan": ""}
 	for _, tc := range []struct{ why, text, want, hint string }{
-		{"unknown", "a: b\nc:\n  - ${nope}\n", "line 3, column 5: unknown variable ${nope}", "the variables are ${hostname}, ${vlan}; write $${"},
+		{"unknown", "a: b\nc:\n  - ${nope}\n", "line 3, column 5: unknown variable ${nope}", "the variables are ${hostname}, ${vlan}; use $${"},
 		{"misspelt", "a: ${hostnme}", "line 1, column 4: unknown variable ${hostnme}", "did you mean ${hostname}?"},
 		{"empty", "a: 'x ${vlan}'", "line 1, column 7: variable ${vlan} has no value for this server", "limit the patch"},
-		{"of a shell", "a: |\n  #!/bin/sh\n  echo ${FOO:-bar}\n", "line 3, column 8: unknown variable ${FOO:-bar}", "write $${ for a plain ${, as in scripts"},
+		{"of a shell", "a: |\n  #!/bin/sh\n  echo ${FOO:-bar}\n", "line 3, column 8: unknown variable ${FOO:-bar}", "use $${ for a literal ${, as in scripts"},
 		{"open", "a: x${hostname\n", "line 1, column 5: ${ without }", "$${"},
 		{"no name", "a: ${}", "line 1, column 4: unknown variable ${}", "$${"},
 		{"behind letters of several bytes", "a: äö${nope}", "line 1, column 6: unknown", ""},
 		{"first of two", "a: ${one}\nb: ${two}", "line 1, column 4: unknown variable ${one}", ""},
-		{"no YAML", "a: ${hostname}\n\tb: c", "line 2, column 1: no YAML", "tabs"},
+		{"no YAML", "a: ${hostname}\n\tb: c", "line 2, column 1: invalid YAML", "tabs"},
 	} {
 		_, err := v.Expand(tc.text)
 		if err == nil || fleet.KindOf(err) != fleet.Invalid || !strings.HasPrefix(err.Error(), tc.want) || !strings.Contains(fleet.HintOf(err), tc.hint) {

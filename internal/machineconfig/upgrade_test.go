@@ -40,7 +40,7 @@ func TestConfigIncompatibleWithAnotherTalosIsDetected(t *testing.T) {
 	const sysctls = "---\napiVersion: v1alpha1\nkind: SysctlConfig\nparams:\n  vm.swappiness: \"1\"\n"
 	for _, c := range []struct{ why, config, from, to, says string }{
 		{"nothing in it is new", node, "v1.14.1", "v1.13.9", ""},
-		{"an older one does not know a document", node + sysctls, "v1.14.1", "v1.13.9", "SysctlConfig is known since Talos v1.14"},
+		{"an older one does not know a document", node + sysctls, "v1.14.1", "v1.13.9", "SysctlConfig requires Talos v1.14"},
 		{"another release of the same minor does", node + sysctls, "v1.14.1", "v1.14.0", ""},
 		{
 			"a later one does not take a file", node + "  files: [{path: /etc/cri/conf.d/20-customization.part, op: overwrite, content: a}]\n",

@@ -37,7 +37,7 @@ func TestWhatTalosctlRefusesToUpgradeIsRefused(t *testing.T) {
 		check := func(items []upgrade.ComponentItem, args func(name string) map[string][]string) {
 			for _, item := range items {
 				p := kubeComponent{name: item.Component, minor: minor, extraArgs: args(item.Value)}
-				if slices.ContainsFunc(p.problems(""), func(found problem) bool { return strings.Contains(found.text.String(), "has removed it") }) {
+				if slices.ContainsFunc(p.problems(""), func(found problem) bool { return strings.Contains(found.text.String(), "removed in") }) {
 					refused++
 				} else {
 					taken = append(taken, item.Value)

@@ -68,10 +68,10 @@ func TestEveryTalosVersionRendersAndValidates(t *testing.T) {
 
 func TestNoVersionGetsUnknownFields(t *testing.T) {
 	for _, tc := range []struct{ why, talos, kubernetes, patch, text, hint string }{
-		{"document of 1.12", "v1.11.6", "v1.34.1", "# why\n\napiVersion: v1alpha1\nkind: HostnameConfig\nauto: stable\n", "line 4, column 7: kind HostnameConfig is known since Talos v1.12", "machine.features.stableHostname"},
-		{"document of 1.13", "v1.12.4", "v1.35.0", "apiVersion: v1alpha1\nkind: KubeSpanConfig\nenabled: true\n", "KubeSpanConfig is known since Talos v1.13", "machine.network.kubespan"},
-		{"document of 1.14", "v1.13.9", "v1.36.3", "apiVersion: v1alpha1\nkind: KubeNodeConfig\nlabels: {a: b}\n", "KubeNodeConfig is known since Talos v1.14", "machine.nodeLabels"},
-		{"field of 1.12", "v1.11.6", "v1.34.1", "machine:\n  install:\n    grubUseUKICmdline: false\n", "line 3, column 5: machine.install.grubUseUKICmdline is known since Talos v1.12", ""},
+		{"document of 1.12", "v1.11.6", "v1.34.1", "# why\n\napiVersion: v1alpha1\nkind: HostnameConfig\nauto: stable\n", "line 4, column 7: kind HostnameConfig requires Talos v1.12", "machine.features.stableHostname"},
+		{"document of 1.13", "v1.12.4", "v1.35.0", "apiVersion: v1alpha1\nkind: KubeSpanConfig\nenabled: true\n", "KubeSpanConfig requires Talos v1.13", "machine.network.kubespan"},
+		{"document of 1.14", "v1.13.9", "v1.36.3", "apiVersion: v1alpha1\nkind: KubeNodeConfig\nlabels: {a: b}\n", "KubeNodeConfig requires Talos v1.14", "machine.nodeLabels"},
+		{"field of 1.12", "v1.11.6", "v1.34.1", "machine:\n  install:\n    grubUseUKICmdline: false\n", "line 3, column 5: machine.install.grubUseUKICmdline requires Talos v1.12", ""},
 		{"field of 1.12 by a JSON patch", "v1.11.6", "v1.34.1", "- op: add\n  path: /machine/install/grubUseUKICmdline\n  value: false\n", "line 2", ""},
 		{"field of no version", "v1.14.1", "v1.36.3", "machine:\n  netwrok: {}\n", "line 2, column 3: no Talos version has machine.netwrok", "network"},
 		{"kind of no version", "v1.14.1", "v1.36.3", "apiVersion: v1alpha1\nkind: HostnameConf\nhostname: a\n", "line 2, column 7: no Talos version has a kind HostnameConf", "HostnameConfig"},

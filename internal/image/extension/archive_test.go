@@ -131,7 +131,7 @@ func TestEveryArchiveOfAFolderHasItsDigest(t *testing.T) {
 		{"links in a tar", tarOf(t, helloWorldMembers(t, "", link, special(tar.TypeLink, containerRootDir+"copy", "./"+containerRootDir+"hello"))), linked, ""},
 		{"links in a zip", zipOf(t, helloWorldMembers(t, "", link, regular(containerRootDir+"copy", fine[containerRootDir+"hello"])), true), linked, ""},
 		{"zip of macOS", zipOf(t, helloWorldMembers(t, "hello/", regular("__MACOSX/hello/rootfs/._usr", "x")), true), fine, ""},
-		{"zip of Windows", zipOf(t, helloWorldMembers(t, "hello/", special(tar.TypeDir, "hello/rootfs/", "")), false), fine, "the zip file has no permissions"},
+		{"zip of Windows", zipOf(t, helloWorldMembers(t, "hello/", special(tar.TypeDir, "hello/rootfs/", "")), false), fine, "zip files store no permissions"},
 	} {
 		t.Run(c.why, func(t *testing.T) {
 			e, problems, err := LintArchive(bytes.NewReader(c.archive), t.TempDir())
@@ -197,27 +197,27 @@ func TestABadArchiveIsRefusedAndWritesNothingOutside(t *testing.T) {
 	}{
 		{"nothing", nil, "the archive is empty"},
 		{"a manifest alone", []byte(manifest), "not a tar, tar.gz or zip"},
-		{"other files", tarOf(t, []member{regular("a", "x")}), "no manifest.yaml and no folder rootfs"},
+		{"other files", tarOf(t, []member{regular("a", "x")}), "no manifest.yaml and no rootfs directory"},
 		{"the output of build", tarOf(t, []member{regular("oci-layout", "x")}), "a built image"},
 		{"two extensions", tarOf(t, helloWorldMembers(t, "a/", helloWorldMembers(t, "b/")...)), "several extensions: a, b"},
 		{"cut off in a file", whole[:600], "damaged or incomplete"},
 		{"cut off between files", whole[:1024], "damaged or incomplete"},
 		{"a wrong checksum", compressed, "damaged or incomplete"},
 		{"half a zip", zipOf(t, helloWorldMembers(t, ""), true)[:300], "damaged or incomplete"},
-		{"dots", with(regular("rootfs/../../../a", "x")), "leads out of its folder"},
-		{"dots in a zip of Windows", zipOf(t, []member{regular("rootfs/../../../a", "x")}, false), "leads out of its folder"},
-		{"a file through a link", with(special(tar.TypeSymlink, "rootfs/out", outside), regular("rootfs/out/a", "x")), "as a folder, and also as a file or link"},
-		{"a link in place of a folder", with(special(tar.TypeSymlink, "rootfs/usr", outside)), "as a folder, and also as a file or link"},
+		{"dots", with(regular("rootfs/../../../a", "x")), "escapes its directory"},
+		{"dots in a zip of Windows", zipOf(t, []member{regular("rootfs/../../../a", "x")}, false), "escapes its directory"},
+		{"a file through a link", with(special(tar.TypeSymlink, "rootfs/out", outside), regular("rootfs/out/a", "x")), "is both a directory and a file or link"},
+		{"a link in place of a folder", with(special(tar.TypeSymlink, "rootfs/usr", outside)), "is both a directory and a file or link"},
 		{"a linked manifest", with(special(tar.TypeSymlink, ManifestFile, secret)), "manifest.yaml is a symbolic link"},
 		{"a hard link to the outside", with(special(tar.TypeLink, "rootfs/usr/local/a", secret)), "not a file of the extension"},
 		{"a link to nothing", with(special(tar.TypeSymlink, "rootfs/usr/local/a", "")), "symbolic link"},
 		{"a device", with(special(tar.TypeChar, "rootfs/usr/local/a", "")), "is a device"},
 		{"a name that is too long", with(regular("rootfs/"+strings.Repeat("a", 256), "x")), "name too long"},
-		{"a path that is too long", with(regular("rootfs/"+strings.Repeat("a/", 2048)+"a", "x")), "more than 4095 bytes"},
-		{"a target that is too long", with(special(tar.TypeSymlink, "rootfs/a", strings.Repeat("a", 4096))), "more than 4095 bytes"},
-		{"a zip with a huge list of files", zipOf(t, slices.Repeat([]member{special(tar.TypeDir, strings.Repeat("a", 60_000)+"/", "")}, 300), true), "list of files has more than 16 MiB"},
-		{"a large file, by its header", with(huge("rootfs/usr/local/a", MaxSize)), "more than 1 GiB when unpacked"},
-		{"a large file beside it", with(huge("disk.img", MaxArchiveSize+1)), "the archive has more than 2 GiB"},
+		{"a path that is too long", with(regular("rootfs/"+strings.Repeat("a/", 2048)+"a", "x")), "exceeds 4095 bytes"},
+		{"a target that is too long", with(special(tar.TypeSymlink, "rootfs/a", strings.Repeat("a", 4096))), "exceeds 4095 bytes"},
+		{"a zip with a huge list of files", zipOf(t, slices.Repeat([]member{special(tar.TypeDir, strings.Repeat("a", 60_000)+"/", "")}, 300), true), "the zip file's index exceeds 16 MiB"},
+		{"a large file, by its header", with(huge("rootfs/usr/local/a", MaxSize)), "exceeds 1 GiB when unpacked"},
+		{"a large file beside it", with(huge("disk.img", MaxArchiveSize+1)), "the archive exceeds 2 GiB"},
 	} {
 		_, _, err := LintArchive(bytes.NewReader(c.archive), t.TempDir())
 		if fleet.KindOf(err) != fleet.Invalid || !strings.Contains(err.Error(), c.want) || fleet.HintOf(err) == "" {

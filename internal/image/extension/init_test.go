@@ -27,7 +27,7 @@ func TestInitCreatesEverythingButTheProgram(t *testing.T) {
 		t.Fatal(files, err)
 	}
 	e, problems := mustLint(t, dir, LintOptions{})
-	if len(problems) != 1 || !strings.Contains(problems[0].Error(), "there is no /hello-world in the container") {
+	if len(problems) != 1 || !strings.Contains(problems[0].Error(), "/hello-world not found in the container") {
 		t.Error(problems)
 	}
 	if m := e.Manifest.Metadata; m.Name != "hello-world" || m.Version != "v1.0.0" || m.Author != `A "quoted" name` || m.Description != "Says:\nhello # and more" {

@@ -103,7 +103,7 @@ func TestImagesThatAreFetchedAtOnceFitTogether(t *testing.T) {
 	}
 	small := newOrigin(t, 1000)
 	c.assertServes(t, small.imageURL(), "", small.body)
-	assertError(t, c.Prepare(t.Context(), o.URL+"/other.raw", ""), fleet.Exhausted, "no space left", "stay free for the database, backups and logs")
+	assertError(t, c.Prepare(t.Context(), o.URL+"/other.raw", ""), fleet.Exhausted, "no space left", "are reserved for the database, backups and logs")
 	open()
 	c.assertServes(t, o.imageURL(), "", o.body)
 	c.assertServes(t, small.imageURL(), "", small.body)
@@ -231,7 +231,7 @@ func TestAnUnusableDirectoryIsReported(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := startCache(t, file)
-	assertError(t, c.Prepare(t.Context(), "http://example.org/a.raw", ""), fleet.Invalid, "no images can be kept", file)
+	assertError(t, c.Prepare(t.Context(), "http://example.org/a.raw", ""), fleet.Invalid, "cannot cache images", file)
 }
 
 func TestOnlyFilesOfOursAreRemovedAtAStart(t *testing.T) {

@@ -144,10 +144,10 @@ func TestABadSourceNeverYieldsACompleteImage(t *testing.T) {
 	}{
 		{"less than it says", "", answer("Content-Length: 400000\r\n", 300_000), fleet.Unavailable, "unexpected EOF"},
 		{"nothing", "", answer("Content-Length: 0\r\n", 0), fleet.Refused, "is empty"},
-		{"no length", "", answer("Connection: close\r\n", 300_000), fleet.Invalid, "does not say how long it is"},
+		{"no length", "", answer("Connection: close\r\n", 300_000), fleet.Invalid, "does not report its size"},
 		{"no length, but a checksum", sha256Hex(body), answer("Connection: close\r\n", 300_000), "", ""},
 		{"no length, cut short, and a checksum", sha256Hex(body), answer("Connection: close\r\n", 200_000), fleet.Refused, "has checksum " + sha256Hex(body[:200_000])},
-		{"another length, shorter than the file", sha256Hex(body), answer("Content-Length: 200000\r\n", 300_000), fleet.Refused, "expected was " + sha256Hex(body)},
+		{"another length, shorter than the file", sha256Hex(body), answer("Content-Length: 200000\r\n", 300_000), fleet.Refused, "expected " + sha256Hex(body)},
 		{"another file than the checksum's", sha256Hex([]byte("x")), answer("Content-Length: 300000\r\n", 300_000), fleet.Refused, "has checksum " + sha256Hex(body)},
 		{"not HTTP", "", func(w io.Writer) { w.Write(body[:100]) }, fleet.Unavailable, "malformed HTTP"},
 		{"no such file", "", func(w io.Writer) { io.WriteString(w, "HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\n\r\n") }, fleet.NotFound, "404 Not Found"},

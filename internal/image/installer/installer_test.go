@@ -229,8 +229,8 @@ func TestWhatIsNotUnderstoodIsRefused(t *testing.T) {
 		"deletes files":               imageOf("amd64", layerOf(tarOf(uki)), layerOf(tarOf(file{"usr/.wh.install", nil}))),
 		"unknown type":                imageOf("amd64", layerOf(tarOf(uki), tarball.WithMediaType("application/new"))),
 		"read a layer":                imageOf("amd64", layerOf(tarOf(uki)[:900])),
-		"not a UEFI program":          imageWith(file{ukiPath, noise(1, 999)}),
-		"for 64 bits":                 imageWithHeaders(func(h *peHeaders, _ sections) { h.Magic = 0x10b }),
+		"not a UEFI executable":       imageWith(file{ukiPath, noise(1, 999)}),
+		"not a 64-bit":                imageWithHeaders(func(h *peHeaders, _ sections) { h.Magic = 0x10b }),
 		"symbol table":                imageWithHeaders(func(h *peHeaders, _ sections) { h.PointerToSymbolTable = 1024 }),
 		"unrecognized PE machine":     imageWithHeaders(func(h *peHeaders, _ sections) { h.Machine = 1 }),
 		"section is incomplete":       imageWithHeaders(func(h *peHeaders, _ sections) { h.SizeOfImage -= 4096 }),
@@ -238,7 +238,7 @@ func TestWhatIsNotUnderstoodIsRefused(t *testing.T) {
 		"data directory 5": imageWithHeaders(func(h *peHeaders, s sections) {
 			h.DataDirectory[5] = pe.DataDirectory{VirtualAddress: s[profileIndex].VirtualAddress, Size: 1}
 		}),
-		"not behind the one before":    imageWithHeaders(func(_ *peHeaders, s sections) { s[1], s[profileIndex] = s[profileIndex], s[1] }),
+		"not follow the previous one":  imageWithHeaders(func(_ *peHeaders, s sections) { s[1], s[profileIndex] = s[profileIndex], s[1] }),
 		"code that cannot be moved":    imageWithHeaders(func(_ *peHeaders, s sections) { s[profileIndex].Characteristics |= pe.IMAGE_SCN_MEM_EXECUTE }),
 		"a section is incomplete":      imageWith(file{ukiPath, uki.data[:len(uki.data)-1]}),
 		"no section .initrd":           imageWithSection(initrdIndex, ".other"),
@@ -252,9 +252,9 @@ func TestWhatIsNotUnderstoodIsRefused(t *testing.T) {
 		"more than 64 archives":        withInitramfs(bytes.Repeat(cpioOf(), 65)),
 		"extensions.yaml: ":            withInitramfs(listArchive("layers: 3")),
 		"a layer without an image":     withInitramfs(listArchive("layers: [null]")),
-		"has more than 262144 bytes":   withInitramfs(zstdOf(listArchive(strings.Repeat("#", maxListSize+1)))),
+		"exceeds 262144 bytes":         withInitramfs(zstdOf(listArchive(strings.Repeat("#", maxListSize+1)))),
 		`last archive also has "0.sqs`: withInitramfs(good, zstdOf(listArchive(ownList))),
-		"not in an archive of their":   withInitramfs(cpioOf(file{listName, []byte(ownList)})),
+		"not in a separate archive":    withInitramfs(cpioOf(file{listName, []byte(ownList)})),
 	} {
 		t.Run(want, func(t *testing.T) {
 			_, err := f.Build(t.Context(), specOf(f.push(base), hello))
@@ -278,11 +278,11 @@ func TestUnsuitableExtensionsAreRejected(t *testing.T) {
 	}{
 		{"already has an extension named iscsi-tools", fleet.Refused, specOf(base, hello, extensionOf("iscsi-tools", 1))},
 		{`no files for architecture "amd64"`, fleet.Refused, specOf(base, sized(fleet.ARM64, 1))},
-		{"more than a boot partition holds", fleet.Refused, specOf(base, sized(fleet.AMD64, 4<<30))},
+		{"too large for the boot partition", fleet.Refused, specOf(base, sized(fleet.AMD64, 4<<30))},
 		{"no extensions", fleet.Invalid, specOf(base)},
 		{"listed twice", fleet.Invalid, specOf(base, hello, extensionOf(hello.Name, 1))},
-		{"is not the ID", fleet.Invalid, specOf(base, extensionOf("../init", 1))},
-		{"not the name of an installer image", fleet.Invalid, specOf("two words", hello)},
+		{"is not a valid extension ID", fleet.Invalid, specOf(base, extensionOf("../init", 1))},
+		{"not a valid installer image", fleet.Invalid, specOf("two words", hello)},
 		{"does not have the expected 5 bytes", fleet.Internal, specOf(base, sized(fleet.AMD64, 5))},
 		{"does not have the expected 99999 bytes", fleet.Internal, specOf(base, sized(fleet.AMD64, 99999))},
 	}

@@ -62,7 +62,7 @@ func TestASilentRegistryHoldsUpOneNodeOnly(t *testing.T) {
 	}
 	asked := net.requests.Load()
 	for _, what := range []string{"second/manifests/" + second, "second/manifests/v1", "second/blobs/" + second, "first/manifests/v1"} {
-		if got := asks(what); !strings.HasPrefix(got, "503 ") || !strings.Contains(got, "it did not answer recently") {
+		if got := asks(what); !strings.HasPrefix(got, "503 ") || !strings.Contains(got, "it was recently unreachable") {
 			t.Errorf("%s: %s", what, got)
 		}
 	}

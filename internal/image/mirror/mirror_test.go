@@ -253,7 +253,7 @@ func TestAPrivateImageNeedsTheLoginOfTheFile(t *testing.T) {
 	}
 	write("ghcr.io", "somebody", time.Hour)
 	s := startMirror(t, options{dir: t.TempDir(), logins: file, registries: []string{"ghcr.io=" + u.URL}})
-	if _, err := s.pull("ghcr.io/owner/app:v1"); err == nil || !strings.Contains(err.Error(), "see the setting mirror-logins") {
+	if _, err := s.pull("ghcr.io/owner/app:v1"); err == nil || !strings.Contains(err.Error(), "see the mirror-logins setting") {
 		t.Errorf("with a wrong login: %v", err)
 	}
 	if lacked := s.mirror.Status().Images[0].Lacked; !strings.Contains(lacked, "mirror-logins") {
@@ -296,9 +296,9 @@ func TestARejectedRequestGetsAReason(t *testing.T) {
 		want   string
 	}{
 		{"a stranger", closed, "ghcr.io/owner/app:v1", http.StatusForbidden, "mirror-from"},
-		{"another registry", s, "quay.io/owner/app:v1", http.StatusNotFound, "quay.io is not in the setting mirror-registries"},
-		{"an image of Docker Hub", s, "nginx:1", http.StatusNotFound, "docker.io is not in the setting mirror-registries"},
-		{"an image that is not there", s, "ghcr.io/owner/app:v2", http.StatusNotFound, "ghcr.io does not have it"},
+		{"another registry", s, "quay.io/owner/app:v1", http.StatusNotFound, "quay.io is not in this registry cache's mirror-registries setting"},
+		{"an image of Docker Hub", s, "nginx:1", http.StatusNotFound, "docker.io is not in this registry cache's mirror-registries setting"},
+		{"an image that is not there", s, "ghcr.io/owner/app:v2", http.StatusNotFound, "not found in ghcr.io"},
 	} {
 		_, err := tc.from.pull(tc.image)
 		said, ok := errors.AsType[*transport.Error](err)

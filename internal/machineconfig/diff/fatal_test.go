@@ -18,14 +18,14 @@ func TestFatalReasonDependsOnTheRunningConfig(t *testing.T) {
 		return configWithVolume("VolumeConfig EPHEMERAL", "\nencryption: {provider: luks2, keys: ["+strings.Join(keys, ", ")+"]}\n")
 	}
 	for _, tc := range []struct{ why, runs, now, next, want string }{
-		{"encrypted by the change", workerConfig, workerConfig, ephemeral(a), "EPHEMERAL is on its disk without encryption"},
+		{"encrypted by the change", workerConfig, workerConfig, ephemeral(a), "EPHEMERAL is unencrypted on disk"},
 		{"taken back before it came true", workerConfig, ephemeral(a), workerConfig, ""},
 		{"other keys before it came true", workerConfig, ephemeral(a), ephemeral(b), ""},
-		{"taken away after it came true", ephemeral(a), ephemeral(a), workerConfig, "EPHEMERAL is encrypted on its disk"},
-		{"one volume more", workerConfig, ephemeral(a), strings.Replace(ephemeral(a), workerConfig, state, 1), "STATE is on its disk without encryption"},
+		{"taken away after it came true", ephemeral(a), ephemeral(a), workerConfig, "EPHEMERAL is encrypted on disk"},
+		{"one volume more", workerConfig, ephemeral(a), strings.Replace(ephemeral(a), workerConfig, state, 1), "STATE is unencrypted on disk"},
 		{"the old key goes before the node has the new one", ephemeral(a), ephemeral(a, b), ephemeral(b), "EPHEMERAL is encrypted with other keys"},
 		{"the old key goes when the node has the new one", ephemeral(a, b), ephemeral(a, b), ephemeral(b), ""},
-		{"the older field", state, state, workerConfig, "STATE is encrypted on its disk"},
+		{"the older field", state, state, workerConfig, "STATE is encrypted on disk"},
 	} {
 		part, err := diff.ExtractVolumes([]byte(tc.runs))
 		if err != nil || len(part) == 0 || bytes.Contains(part, []byte("hush")) {

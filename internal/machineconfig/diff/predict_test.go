@@ -265,7 +265,7 @@ func TestPredictedEffectOfEachChange(t *testing.T) {
 
 func TestANodeRefusesAConfigWithoutItsMainDocument(t *testing.T) {
 	v := predict(t, []byte(versionLine+"machine: {type: worker}"), []byte("apiVersion: v1alpha1\nkind: HostnameConfig\nhostname: a"), "v1.13.9")
-	if v.RefusalReason == "" || !strings.HasPrefix(v.Summary(), "A node refuses it") {
+	if v.RefusalReason == "" || !strings.HasPrefix(v.Summary(), "Nodes reject this config") {
 		t.Errorf("%+v", v)
 	}
 }
@@ -285,11 +285,11 @@ func TestANodeThatRunsDoesNotSurviveOtherEncryption(t *testing.T) {
 	for _, tc := range []struct{ why, a, b, want string }{
 		{"switched on by the guide", plain, old, "never come back"},
 		{"switched on by a document", plain, state, "never come back"},
-		{"switched off", state, plain, "nothing would say how to open it"},
+		{"switched off", state, plain, "no key would be configured to unlock it"},
 		{"on for the data only", state, both, "Kubernetes would not start"},
 		{"from the field to the documents", old, both, ""},
 		{"one key more", state, strings.Replace(state, "nodeID: {}}", "nodeID: {}}, {slot: 1, tpm: {}}", 1), ""},
-		{"another key for the only one", state, strings.Replace(state, "nodeID: {}", "tpm: {}", 1), "none of them would be left to open it"},
+		{"another key for the only one", state, strings.Replace(state, "nodeID: {}", "tpm: {}", 1), "none would remain to unlock it"},
 		{"the same keys from the field to a document", old, strings.Replace(both, "nodeID: {}", "lockToState: false, nodeID: {}", 2), ""},
 		{"another provider", state, strings.Replace(state, "luks2", "luks3", 1), "by luks2, not by luks3"},
 		{"something else of a volume", plain, provided, ""},
@@ -301,7 +301,7 @@ func TestANodeThatRunsDoesNotSurviveOtherEncryption(t *testing.T) {
 			a = versionLine + a
 		}
 		v := predict(t, []byte(a), []byte(versionLine+tc.b), "v1.14.1")
-		if (v.FatalReason == "") != (tc.want == "") || !strings.Contains(v.FatalReason, tc.want) || tc.want != "" && !strings.HasPrefix(v.Summary(), "Refused for nodes that run: ") {
+		if (v.FatalReason == "") != (tc.want == "") || !strings.Contains(v.FatalReason, tc.want) || tc.want != "" && !strings.HasPrefix(v.Summary(), "Rejected for running nodes: ") {
 			t.Errorf("%s: %q, %s", tc.why, v.FatalReason, v.Summary())
 		}
 	}

@@ -23,19 +23,19 @@ func configWithVolume(title, body string) string {
 func TestANodeKeepsItsVolumesAsTheyWereMade(t *testing.T) {
 	const data = "UserVolumeConfig data"
 	for _, tc := range []struct{ why, volume, was, is, want string }{
-		{"encrypted later", data, provisioningSection, provisioningSection + encryptionSection, "UserVolumeConfig data is on its disk without encryption"},
-		{"encryption ended", data, provisioningSection + encryptionSection, provisioningSection, "nothing would say how to open it"},
+		{"encrypted later", data, provisioningSection, provisioningSection + encryptionSection, "UserVolumeConfig data is unencrypted on disk"},
+		{"encryption ended", data, provisioningSection + encryptionSection, provisioningSection, "no key would be configured to unlock it"},
 		{"other keys", data, encryptionSection, strings.Replace(encryptionSection, "nodeID", "tpm", 1), "add the new keys in free slots"},
 		{"one key more", data, encryptionSection, strings.Replace(encryptionSection, "nodeID: {}}", "nodeID: {}}, {slot: 1, tpm: {}}", 1), ""},
-		{"another filesystem", data, provisioningSection, provisioningSection + "\nfilesystem: {type: ext4}", "was made as xfs partition, not as ext4 partition"},
+		{"another filesystem", data, provisioningSection, provisioningSection + "\nfilesystem: {type: ext4}", "was created as xfs partition, not as ext4 partition"},
 		{"the same filesystem, now written", data, provisioningSection, provisioningSection + "\nfilesystem: {type: xfs}", ""},
-		{"a directory becomes a partition", data, "\nvolumeType: directory", provisioningSection, "was made as directory"},
+		{"a directory becomes a partition", data, "\nvolumeType: directory", provisioningSection, "was created as directory"},
 		{"another size", data, provisioningSection, "\nprovisioning: {minSize: 20GB}", ""},
 		{"a raw volume", "RawVolumeConfig data", provisioningSection, provisioningSection + encryptionSection, "talosctl wipe disk"},
 		{"swap", "SwapVolumeConfig data", provisioningSection, provisioningSection + encryptionSection, "talosctl wipe disk"},
-		{"etcd on a partition of its own", "VolumeConfig ETCD", provisioningSection, provisioningSection + encryptionSection, "reset the server, and install it again"},
-		{"the kubelet's", "VolumeConfig KUBELET", provisioningSection + encryptionSection, provisioningSection, "nothing would say how to open it"},
-		{"the image cache", "VolumeConfig IMAGECACHE", "", encryptionSection, "Talos encrypts no volume that is there"},
+		{"etcd on a partition of its own", "VolumeConfig ETCD", provisioningSection, provisioningSection + encryptionSection, "reset and reinstall the server"},
+		{"the kubelet's", "VolumeConfig KUBELET", provisioningSection + encryptionSection, provisioningSection, "no key would be configured to unlock it"},
+		{"the image cache", "VolumeConfig IMAGECACHE", "", encryptionSection, "Talos does not encrypt existing volumes"},
 		{"a directory of EPHEMERAL, where encryption says nothing", "VolumeConfig LOG", "", encryptionSection, ""},
 	} {
 		t.Run(tc.why, func(t *testing.T) {

@@ -149,8 +149,8 @@ func TestADocumentThatIsThereTwiceIsNamed(t *testing.T) {
 	t.Parallel()
 	const ours = "version: v1alpha1\nmachine: {type: worker}\n---\napiVersion: v1alpha1\nkind: VolumeConfig\nname: EPHEMERAL\nmount: {secure: true}\n"
 	for more, want := range map[string]string{
-		"apiVersion: v1alpha1\nkind: VolumeConfig\nname: EPHEMERAL\nencryption: {provider: luks2}\n": "VolumeConfig EPHEMERAL is there twice",
-		"machine: {sysctls: {a: b}}\n": "the document with machine: and cluster: is there twice",
+		"apiVersion: v1alpha1\nkind: VolumeConfig\nname: EPHEMERAL\nencryption: {provider: luks2}\n": "VolumeConfig EPHEMERAL is defined twice",
+		"machine: {sysctls: {a: b}}\n": "the document with machine: and cluster: is defined twice",
 	} {
 		if _, err := extract.DiffSettings([]byte(ours), []byte(ours+"---\n"+more)); err == nil || err.Error() != want || fleet.HintOf(err) == "" {
 			t.Errorf("%v, want %s", err, want)

@@ -180,7 +180,7 @@ func TestMistakesAreNamedWithTheirLine(t *testing.T) {
 	const (
 		account = "kind: Account\nname: a\nprovider: p\n"
 		cluster = "kind: Cluster\nname: a\nendpoint: e\n"
-		foreign = ", not a document of the fleet"
+		foreign = ", not a fleet document"
 	)
 	for _, tc := range []struct{ text, want string }{
 		{"# nothing\n---\n", "the files have no documents"},
@@ -193,10 +193,10 @@ func TestMistakesAreNamedWithTheirLine(t *testing.T) {
 		{"kind: Server\nname: ''\n", "1: name is missing in Server"},
 		{"kind: Cluster\nname: a\nendpoint:\nbackups: {keep: 2}\n", "1: endpoint is missing in Cluster a\n4: backups.to is missing in Cluster a"},
 		{cluster + "patches:\n- patch: {a: b}\n- name: p\n-\n", "5: patches[1].name is missing in Cluster a\n6: patches.p.patch is missing in Cluster a\n7: patches[3] is empty"},
-		{cluster + "privateMTU: hunter2\nconfig: [a]\n", "4: privateMTU must be a whole number, not a text\n5: config must be a text, not a list"},
-		{cluster + "policy: {approve: maybe, windows: Sat}\n", "4: policy.approve must be true or false, not a text\n4: policy.windows must be a list, like [a, b], not a text"},
+		{cluster + "privateMTU: hunter2\nconfig: [a]\n", "4: privateMTU must be an integer, not a string\n5: config must be a string, not a list"},
+		{cluster + "policy: {approve: maybe, windows: Sat}\n", "4: policy.approve must be true or false, not a string\n4: policy.windows must be a list, like [a, b], not a string"},
 		{cluster + "gates: [a]\n", "4: gates must be a mapping, like {key: value}, not a list"},
-		{account + "token: {secrte: hunter2}\n", "4: token must be a text or {secret: NAME}, not a mapping"},
+		{account + "token: {secrte: hunter2}\n", "4: token must be a string or {secret: NAME}, not a mapping"},
 		{account + "provider: q\n", "4: provider is already set on line 3"},
 		{account + account, "4: kind is already set on line 1"},
 		{cluster + "patches:\n- name: p\n  patch:\n    a: 1\n    a: 2\n", "8: a is already set on line 7"},
@@ -204,24 +204,24 @@ func TestMistakesAreNamedWithTheirLine(t *testing.T) {
 		{account + "---\n" + account, `5: Account "a" is already defined at 1`},
 		{"{kind: Secrets, name: a, values: {s: hunter2}}\n--- {kind: Secrets, name: b, values: {s: hunter2}}", `2: secret "s" is already defined at 1`},
 		{cluster + "policy:\n\tchannel: patch\n", "5: this line is indented with a tab"},
-		{account + "<<<<<<< HEAD\nuser: a\n=======\nuser: b\n>>>>>>> other\n", "4: a merge conflict of Git begins here"},
+		{account + "<<<<<<< HEAD\nuser: a\n=======\nuser: b\n>>>>>>> other\n", "4: a Git merge conflict begins here"},
 		{account + "user: \x1b[0m\n", "4: this line has a control character"},
 		{account + "user: {{ .Values.user }}\n", "4: a key is a mapping or a list, as in {{ a template }}"},
-		{"```yaml\n" + account + "```\n", "1: this line is a code fence of Markdown"},
-		{"kind:\u00a0Account\nname: a\n", "2: a no-break space follows a colon, here or on the line before"},
+		{"```yaml\n" + account + "```\n", "1: this line is a Markdown code fence"},
+		{"kind:\u00a0Account\nname: a\n", "2: a non-breaking space follows a colon on this or the previous line"},
 		{account + "<<: a\n", "1: << takes a mapping, or a list of mappings"},
 
 		// Secrets that YAML takes for something else.
 		{account + "password: *hunter2\n", "4: an alias (*) has no anchor (&) above it"},
-		{account + "password: &hunter2\n", "4: password begins with ! or &, which YAML takes for a tag or an anchor"},
-		{account + "password: !hunter2\n", "4: password begins with ! or &, which YAML takes for a tag or an anchor"},
+		{account + "password: &hunter2\n", "4: password begins with ! or &, which YAML parses as a tag or an anchor"},
+		{account + "password: !hunter2\n", "4: password begins with ! or &, which YAML parses as a tag or an anchor"},
 		{account + "user: #ws+hunter2\n", "4: user is empty, because # begins a comment"},
-		{account + "password: \"hunter2\nuser: a\n", "4: not YAML: found unexpected end of stream while scanning a quoted scalar"},
-		{account + "password:hunter2\nuser: a\n", "4: not YAML: could not find expected ':' while scanning a simple key"},
+		{account + "password: \"hunter2\nuser: a\n", "4: invalid YAML: found unexpected end of stream while scanning a quoted scalar"},
+		{account + "password:hunter2\nuser: a\n", "4: invalid YAML: could not find expected ':' while scanning a simple key"},
 		{"{kind: Account, name: a, provider: p, password:hunter2}", "1: unknown field password…: did you mean password?"},
-		{"{kind: Account, name: a, provider: p, password: a,hunter2}", "1: a word inside { } has no value"},
-		{"{kind: Secrets, name: a, values: {a: b,hunter2}}", "1: a word inside { } has no value"},
-		{"{kind: Config, name: a, variables: {a:hunter2}}", "1: a word inside { } has no value"},
+		{"{kind: Account, name: a, provider: p, password: a,hunter2}", "1: a key inside { } has no value"},
+		{"{kind: Secrets, name: a, values: {a: b,hunter2}}", "1: a key inside { } has no value"},
+		{"{kind: Config, name: a, variables: {a:hunter2}}", "1: a key inside { } has no value"},
 		{"kind: Secrets\nname: a\nvalues:\n  a: ENC[AES256_GCM,data:hunter2,type:str]\nsops: {}\n", "4: this document is still encrypted with SOPS"},
 		{account + "sops: {mac: hunter2}\n", "4: this document is still encrypted with SOPS"},
 
@@ -230,12 +230,12 @@ func TestMistakesAreNamedWithTheirLine(t *testing.T) {
 		{cluster + "patches:\n- name: p\n  patch: |\n" + aliasLevels("    "), "7: aliases expand to more than 32 MiB"},
 		{cluster + "config: &a [*a]\n", "4: an alias (*) is inside its own anchor (&)"},
 		{cluster + "config: " + strings.Repeat("[", 200) + strings.Repeat("]", 200), "4: mappings and lists are nested more than 100 levels deep"},
-		{strings.Repeat("#", MaxSize+1), " the files are larger than 32 MiB in all"},
+		{strings.Repeat("#", MaxSize+1), " the files exceed 32 MiB in total"},
 
 		// A syntax error does not hide the mistakes of other documents.
 		{
 			"kind: Server\n---\nkind: Server\nname: [a\nrole: b\n---\nkind: Server\nname: c\nrol: d\n",
-			"1: name is missing in Server\n5: not YAML: did not find expected ',' or ']' while parsing a flow sequence that begins on line 4\n9: unknown field rol: did you mean role?",
+			"1: name is missing in Server\n5: invalid YAML: did not find expected ',' or ']' while parsing a flow sequence that begins on line 4\n9: unknown field rol: did you mean role?",
 		},
 
 		// Files of other tools, each reported once.
@@ -247,7 +247,7 @@ func TestMistakesAreNamedWithTheirLine(t *testing.T) {
 		{"[{op: remove, path: /a}]", "1: this is a Talos patch" + foreign},
 		{"{version: v1alpha1, machine: {}, cluster: {}}", "1: this is a Talos machine config" + foreign},
 		{"{cluster: {}, trustdinfo: {}, certs: {}}", "1: this is a Talos secrets bundle" + foreign},
-		{"{clusterName: a, nodes: []}", "1: this is a talconfig.yaml of talhelper" + foreign},
+		{"{clusterName: a, nodes: []}", "1: this is a talhelper talconfig.yaml" + foreign},
 		{"{clusterName: a, clusterEndpoint: e, nodes: []}", "1: this is a topf.yaml" + foreign},
 		{"{kind: Cluster, name: a, talos: {version: v1.13.9}}\n--- {kind: Workers}", "1: this is an Omni cluster template" + foreign},
 	} {
@@ -270,7 +270,7 @@ func TestMistakesAreNamedWithTheirLine(t *testing.T) {
 
 func TestAMissingFieldIsExplained(t *testing.T) {
 	for text, want := range map[string]string{
-		"{kind: Cluster, name: a}": "add endpoint: https://HOST:6443 of the Kubernetes API",
+		"{kind: Cluster, name: a}": "add endpoint: Kubernetes API endpoint, as https://HOST:6443",
 		"{kind: Account, name: a}": "add provider: hetzner_cloud or hetzner_robot or manual",
 	} {
 		if _, err := readString(text); fleet.HintOf(err) != want {

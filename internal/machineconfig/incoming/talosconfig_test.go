@@ -39,13 +39,13 @@ func TestNotTalosconfigErrorNamesTheFileType(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct{ text, what, hint string }{
 		{"apiVersion: v1\nkind: Config\nclusters: []\ncontexts: []\nusers: []\n", "a kubeconfig", "~/.talos/config"},
-		{"clusterName: home\nnodes: []\n", "talconfig.yaml of talhelper", "~/.talos/config"},
-		{"version: v1alpha1\nmachine: {type: controlplane}\n", "the secrets of a cluster", "--secrets @FILE"},
+		{"clusterName: home\nnodes: []\n", "talhelper talconfig.yaml", "~/.talos/config"},
+		{"version: v1alpha1\nmachine: {type: controlplane}\n", "cluster secrets", "--secrets @FILE"},
 		{"contexts:\n  home:\n    key: ENC[AES256_GCM,data:AAAA]\n", "encrypted with SOPS", "sops -d"},
 		{"contexts:\n  home:\n    key: ENC[AGE,data:AAAA]\n", "encrypted with talm", "talm init --decrypt"},
 		{"#!/bin/sh\nexport TALOSCONFIG=x\n", "a shell script", "~/.talos/config"},
-		{"", "no talosconfig", "~/.talos/config"},
-		{"contexts: {}\n", "holds no cluster", "~/.talos/config"},
+		{"", "not a talosconfig", "~/.talos/config"},
+		{"contexts: {}\n", "has no cluster", "~/.talos/config"},
 	} {
 		if err := NotTalosconfigError([]byte(tc.text)); err == nil || !strings.Contains(err.Error(), tc.what) || !strings.Contains(fleet.HintOf(err), tc.hint) {
 			t.Errorf("%q: %v (%s)", tc.text, err, fleet.HintOf(err))

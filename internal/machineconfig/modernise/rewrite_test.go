@@ -50,11 +50,11 @@ func TestOperationsBecomeAMerge(t *testing.T) {
 			"a removed element is deleted by its name", `[{"op":"remove","path":"/cluster/apiServer/admissionControl/0"}]`,
 			"cluster:\n  apiServer:\n    admissionControl:\n      - name: PodSecurity\n        $patch: delete\n", "",
 		},
-		{"a test is left out", `[{"op":"test","path":"/machine/type","value":"worker"}]`, "", "a test has no counterpart"},
-		{"a move cannot be said", `[{"op":"move","path":"/machine/a","from":"/machine/b"}]`, "", `"move" has no counterpart`},
+		{"a test is left out", `[{"op":"test","path":"/machine/type","value":"worker"}]`, "", "a test has no equivalent"},
+		{"a move cannot be said", `[{"op":"move","path":"/machine/a","from":"/machine/b"}]`, "", `"move" has no equivalent`},
 		{"the whole config cannot be replaced", `[{"op":"replace","path":"","value":{}}]`, "", "cannot be replaced"},
-		{"an unknown index cannot be said", `[{"op":"add","path":"/machine/network/interfaces/3/mtu","value":1}]`, "", "cannot name element 3"},
-		{"an index beyond the end is no number of steps", `[{"op":"add","path":"/machine/certSANs/-/x","value":1}]`, "", "- is only for the end"},
+		{"an unknown index cannot be said", `[{"op":"add","path":"/machine/network/interfaces/3/mtu","value":1}]`, "", "cannot address element 3"},
+		{"an index beyond the end is no number of steps", `[{"op":"add","path":"/machine/certSANs/-/x","value":1}]`, "", "- is valid only at the end"},
 	} {
 		t.Run(c.why, func(t *testing.T) {
 			res := mustRewrite(t, c.in, "v1.12.0", Options{})
@@ -199,8 +199,8 @@ func TestKeptLegacySectionNamesTheKubernetesVersion(t *testing.T) {
 func TestNonPatchTextIsRejected(t *testing.T) {
 	for _, c := range []struct{ why, in, version, want string }{
 		{"no YAML", "machine: [", "v1.14.1", "patch:"},
-		{"a word", "hello", "v1.14.1", `want a map or a list of operations, have "hello"`},
-		{"both forms at once", "- op: add\n  path: /machine/type\n  value: worker\n---\nmachine: {}\n", "v1.14.1", "in one text"},
+		{"a word", "hello", "v1.14.1", `expected a map or a list of operations, got "hello"`},
+		{"both forms at once", "- op: add\n  path: /machine/type\n  value: worker\n---\nmachine: {}\n", "v1.14.1", "patch: cannot mix a list of operations with documents"},
 		{"an unknown version", "machine: {}", "1.x", "Talos version"},
 		{"a version that is too old", "machine: {}", "v1.5.0", "not supported"},
 		{"a version that is too new", "machine: {}", "v1.99.0", "not supported"},

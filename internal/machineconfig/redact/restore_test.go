@@ -21,7 +21,7 @@ func TestRestorePutsSecretsBackIntoAnEditedConfig(t *testing.T) {
 		{"a field beside it", strings.Replace(shown, "  token", "  type: worker\n  token", 1), []string{"type: worker", "token: abc.def", "content: top", "password: letmein"}, ""},
 		{"a list in another order", strings.Replace(shown, "[{path: /a, content: '[secret]'}, {path: /b, content: b}]", "[{path: /c, content: c}, {path: /a, content: '[secret]'}]", 1), []string{"path: /c", "content: top"}, ""},
 		{"documents that are gone", shown[:strings.Index(shown, "---")], []string{"token: abc.def"}, ""},
-		{"a text with a secret that has changed", strings.Replace(shown, "content: '[secret]'", "content: 'more [secret]'", 1), nil, "machine.files.content: a secret was taken out here"},
+		{"a text with a secret that has changed", strings.Replace(shown, "content: '[secret]'", "content: 'more [secret]'", 1), nil, "machine.files.content: a secret was redacted here"},
 		{"a secret that was copied elsewhere", shown + "user: [secret]\n", nil, "user: a secret"},
 	} {
 		got, err := redact.Restore([]byte(tc.edited), []byte(shown), []byte(whole))

@@ -176,7 +176,7 @@ func describeDisagreement(text []byte, library error) string {
 
 // isPostDecodeFinding reports whether Talos detects the problem only after decoding.
 func isPostDecodeFinding(f schema.Finding) bool {
-	return f.Problem == schema.BadPatch && !strings.Contains(f.Message, "knows no") && !strings.Contains(f.Message, "is a map") ||
+	return f.Problem == schema.BadPatch && !strings.Contains(f.Message, "does not support") && !strings.Contains(f.Message, "operation must be a map") ||
 		f.Message == "the document is empty" || // allowed in a patch, but not in a config
 		f.Problem == schema.WrongValue && f.Kind == schema.V1Alpha1 &&
 			(f.Path == "machine.type" || strings.HasSuffix(f.Path, ".format") || f.Path == "cluster.network.cni.name")

@@ -273,7 +273,7 @@ func TestErrorsNameTheLineAndNoValue(t *testing.T) {
 		{"plain value replaced by an alias of its name", strings.NewReplacer("a: E", "a: &x E", "z: x", "z: *x").Replace(u.encrypt(t, plain+"z: x\n")), "f.yaml:7: the file was changed", "sops edit"},
 		{"metadata removed", edit("(?s)sops:.*", ""), "f.yaml:5: the value is encrypted, but", "sops edit"},
 		{"merge conflict", edit("  b: ", "\t<<<<<<< hunter2\n  b: "), "f.yaml:6: the encrypted document is not valid YAML", "sops edit"},
-		{"escaped ciphertext", edit("  b: E(.*)", `  b: "\x45$1"`), "f.yaml:3: the file is not laid out", "sops decrypt"},
+		{"escaped ciphertext", edit("  b: E(.*)", `  b: "\x45$1"`), "f.yaml:3: the file is not in the format that", "sops decrypt"},
 	} {
 		out, err := Decrypt("f.yaml", []byte("plain: 1\n---\n"+c.text), u.keys)
 		if out != nil || fleet.KindOf(err) != fleet.Invalid {
@@ -314,9 +314,9 @@ func TestEncryptRefuses(t *testing.T) {
 		want, text string
 		recipients []string
 	}{
-		{"needs a recipient", "a: 1", nil},
-		{"not a public key of age or SSH", "a: 1", []string{u.recipient(), "age1nothing"}},
-		{"secret key of the recipient", "a: 1", []string{u.age.String()}},
+		{"requires a recipient", "a: 1", nil},
+		{"not an age or SSH public key", "a: 1", []string{u.recipient(), "age1nothing"}},
+		{"recipient's secret key", "a: 1", []string{u.age.String()}},
 		{"one YAML mapping", "a: 1\n---\nb: 2", []string{u.recipient()}},
 		{"one YAML mapping", "", []string{u.recipient()}},
 		{"aliases", "a: &x 1\nb: *x", []string{u.recipient()}},

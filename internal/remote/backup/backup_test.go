@@ -99,8 +99,8 @@ func TestDestinationErrorsExplainTheCause(t *testing.T) {
 		t.Fatal(err)
 	}
 	for to, hint := range map[string]string{
-		server.URL + "/nowhere": "make the bucket", strict.URL + "/backups": "refuses the request",
-		blocked: "look at the folder", unmounted: "is its disk mounted?", "http://127.0.0.1:1/x": "can reach the storage", "/dev/full": "look at the folder",
+		server.URL + "/nowhere": "create the bucket", strict.URL + "/backups": "rejected the request",
+		blocked: "check the directory", unmounted: "check that its disk is mounted", "http://127.0.0.1:1/x": "can reach the storage", "/dev/full": "check the directory",
 	} {
 		place, err := OpenDestination(fleet.BackupPlan{Destination: to, KeyID: "id", Secret: "secret", Region: "eu"})
 		if err != nil {
@@ -144,10 +144,10 @@ func TestABackupOpensForItsRecipientAlone(t *testing.T) {
 		t.Errorf("it has %q, %v", all, err)
 	}
 	for what, err := range map[string]error{
-		"does not open":                func() error { _, err := read(sealed.Bytes(), other.String()); return err }(),
+		"cannot decrypt":               func() error { _, err := read(sealed.Bytes(), other.String()); return err }(),
 		"is incomplete":                func() error { _, err := read(sealed.Bytes()[:sealed.Len()-20], who.String()); return err }(),
 		"not an age or SSH secret key": func() error { _, err := read(sealed.Bytes(), who.Recipient().String()); return err }(),
-		"secret key of the recipient":  func() error { _, err := agekey.ParseRecipient(who.String()); return err }(),
+		"recipient's secret key":       func() error { _, err := agekey.ParseRecipient(who.String()); return err }(),
 	} {
 		if err == nil || !strings.Contains(err.Error(), what) {
 			t.Errorf("it does not say %q: %v", what, err)

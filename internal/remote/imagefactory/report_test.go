@@ -31,11 +31,11 @@ func TestAReportSaysWhatAVersionLacks(t *testing.T) {
 		{"of another folder", "v1.14.1", with("me/zfs"), extension("me/zfs", "", "siderolabs/zfs"), nil},
 		{"not yet", "v1.13.9", with("siderolabs/hyperv-guest-agent"), extension("siderolabs/hyperv-guest-agent", "", "siderolabs/qemu-guest-agent", "siderolabs/xen-guest-agent"), nil},
 		{"by its old name", "v1.14.1", with("siderolabs/i915-ucode"), nil, []client.RenamedExtension{{From: "siderolabs/i915-ucode", To: "siderolabs/i915"}}},
-		{"by its new name", "v1.8.4", with("siderolabs/i915"), extension("siderolabs/i915", "this version has it by its old name", "siderolabs/i915-ucode"), nil},
+		{"by its new name", "v1.8.4", with("siderolabs/i915"), extension("siderolabs/i915", "this version uses its old name", "siderolabs/i915-ucode"), nil},
 		{"a board", "v1.14.1", board("rpi_generic"), nil, nil},
 		{"a board misspelt", "v1.14.1", board("rpi-generic"), []client.MissingPart{{Kind: "overlay", Name: "rpi-generic", Nearest: []string{"rpi_generic"}}}, nil},
-		{"a board before overlays", "v1.6.8", board("rpi_generic"), []client.MissingPart{{Kind: "overlay", Name: "rpi_generic", Text: "Talos takes overlays since v1.7"}}, nil},
-		{"a config before it could be embedded", "v1.11.6", fleet.Customization{MachineConfig: "x"}, []client.MissingPart{{Kind: "feature", Name: "embeddedMachineConfiguration", Text: "Talos takes embedded machine configs since v1.12"}}, nil},
+		{"a board before overlays", "v1.6.8", board("rpi_generic"), []client.MissingPart{{Kind: "overlay", Name: "rpi_generic", Text: "overlays require Talos v1.7"}}, nil},
+		{"a config before it could be embedded", "v1.11.6", fleet.Customization{MachineConfig: "x"}, []client.MissingPart{{Kind: "feature", Name: "embeddedMachineConfiguration", Text: "embedded machine configs require Talos v1.12"}}, nil},
 	} {
 		got, err := c.CheckSupport(t.Context(), x.what, x.version)
 		if err != nil {

@@ -115,22 +115,22 @@ overlay: {options: {b: 1, a: x}, name: rpi_generic, image: siderolabs/sbc-raspbe
 
 func TestUnusableValuesAreRejected(t *testing.T) {
 	for _, c := range []struct{ why, yaml, want, hint string }{
-		{"a misspelt field", "customization:\n  kernelArgs: [a]\n", "line 2: there is no field kernelArgs here", "extraKernelArgs"},
-		{"another misspelt field", "customization:\n  systemExtentions: {}\n", "line 2: there is no field systemExtentions here", "systemExtensions"},
-		{"a field of nowhere", "customization:\n  zzz: 1\n", "there is no field zzz", "docs.siderolabs.com"},
+		{"a misspelt field", "customization:\n  kernelArgs: [a]\n", "line 2: unknown field kernelArgs", "extraKernelArgs"},
+		{"another misspelt field", "customization:\n  systemExtentions: {}\n", "line 2: unknown field systemExtentions", "systemExtensions"},
+		{"a field of nowhere", "customization:\n  zzz: 1\n", "unknown field zzz", "docs.siderolabs.com"},
 		{"an owner", "owner: me\n", "owner", "remove it"},
-		{"two arguments in one", "customization: {extraKernelArgs: ['quiet splash']}", `"quiet splash" is several arguments`, "item of its own"},
-		{"an open quote", `customization: {extraKernelArgs: ['a="b c']}`, "opens a quote", "close it"},
-		{"no argument", "customization: {extraKernelArgs: ['-']}", "extraKernelArgs[0]: there is nothing in it", "remove it"},
-		{"a line break", `customization: {extraKernelArgs: ["a\nb"]}`, "several arguments", "item of its own"},
-		{"an extension without its folder", "customization: {systemExtensions: {officialExtensions: [gvisor]}}", `"gvisor" is not the name of an extension`, "siderolabs/gvisor"},
-		{"an extension with a version", "customization: {systemExtensions: {officialExtensions: ['siderolabs/gvisor:v1']}}", "is not the name of an extension", "without a version"},
-		{"an extension twice", "customization: {systemExtensions: {officialExtensions: [siderolabs/zfs, siderolabs/zfs]}}", "siderolabs/zfs is there twice", "remove one"},
+		{"two arguments in one", "customization: {extraKernelArgs: ['quiet splash']}", `"quiet splash" is several arguments`, "a separate item"},
+		{"an open quote", `customization: {extraKernelArgs: ['a="b c']}`, "has an unclosed quote", "close it"},
+		{"no argument", "customization: {extraKernelArgs: ['-']}", "extraKernelArgs[0]: must not be empty", "remove it"},
+		{"a line break", `customization: {extraKernelArgs: ["a\nb"]}`, "several arguments", "a separate item"},
+		{"an extension without its folder", "customization: {systemExtensions: {officialExtensions: [gvisor]}}", `"gvisor" is not a valid extension name`, "siderolabs/gvisor"},
+		{"an extension with a version", "customization: {systemExtensions: {officialExtensions: ['siderolabs/gvisor:v1']}}", "is not a valid extension name", "without a version"},
+		{"an extension twice", "customization: {systemExtensions: {officialExtensions: [siderolabs/zfs, siderolabs/zfs]}}", "siderolabs/zfs is listed twice", "remove one"},
 		{"META without a key", "customization: {meta: [{value: x}]}", "META has no key 0", "0xc to 0xe"},
-		{"META twice", "customization: {meta: [{key: 12, value: x}, {key: 12, value: y}]}", "key 0xc is there twice", "remove one"},
+		{"META twice", "customization: {meta: [{key: 12, value: x}, {key: 12, value: y}]}", "key 0xc is listed twice", "remove one"},
 		{"keys that enrol how", "customization: {secureboot: {enrollKeys: always}}", `enrollKeys "always"`, "force"},
 		{"odd sectors", "customization: {diskImage: {sectorSize: 1000}}", "sectorSize 1000", "4096"},
-		{"an overlay without a name", "overlay: {image: x}\ncustomization: {}", "an overlay without a name", "rpi_generic"},
+		{"the overlay has no name", "overlay: {image: x}\ncustomization: {}", "the overlay has no name", "rpi_generic"},
 	} {
 		err := publicFactoryClient(t).ValidateSchematic(c.yaml)
 		if fleet.KindOf(err) != fleet.Invalid || !strings.Contains(err.Error(), c.want) || !strings.Contains(fleet.HintOf(err), c.hint) {

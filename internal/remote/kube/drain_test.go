@@ -80,7 +80,7 @@ func TestBlockedEvictionsArePredicted(t *testing.T) {
 			return strings.HasSuffix(all["kept"].BlockReason, "has 1")
 		}
 		l.waitFor("budgets have counted", look)
-		if _, exists := all["daemon"]; exists || all["free"].BlockReason+all["free"].SkipReason != "" || all["bare"].SkipReason == "" || all["homeless"].SkipReason != "no other node takes it" {
+		if _, exists := all["daemon"]; exists || all["free"].BlockReason+all["free"].SkipReason != "" || all["bare"].SkipReason == "" || all["homeless"].SkipReason != "no other node can run it" {
 			l.Errorf("the guests are %#v", all)
 		}
 		if g := all["kept"]; g.BlockReason != "disruption budget kept needs 1 healthy pods and has 1" || !g.Permanent || g.Budget != "kept" {

@@ -48,7 +48,7 @@ func TestAnUnknownClientCertificateIsUnauthorized(t *testing.T) {
 func TestAnotherClustersServerIsNotTrusted(t *testing.T) {
 	onSimulatorAndReal(t, func(l *lab) {
 		c := l.openKubeconfig(kubetest.Kubeconfig(l.url, l.ca, kubetest.NewCA(l.T), "admin", "system:masters"))
-		if _, err := c.Version(l.Context()); fleet.KindOf(err) != fleet.Unauthorized || !strings.Contains(fleet.HintOf(err), "is not the cluster of this kubeconfig") {
+		if _, err := c.Version(l.Context()); fleet.KindOf(err) != fleet.Unauthorized || !strings.Contains(fleet.HintOf(err), "does not match this kubeconfig") {
 			l.Errorf("error %v, hint %q", err, fleet.HintOf(err))
 		}
 	})
@@ -112,7 +112,7 @@ func TestAnUnreachableAPIIsUnavailable(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	_, err := dark.Nodes(ctx)
-	if fleet.KindOf(err) != fleet.Unavailable || !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "list nodes: no answer from the Kubernetes API at https://10.0.0.9:6443") {
+	if fleet.KindOf(err) != fleet.Unavailable || !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "list nodes: no response from the Kubernetes API at https://10.0.0.9:6443") {
 		t.Errorf("error %v", err)
 	}
 }
@@ -125,7 +125,7 @@ func TestNoQuorumIsUnavailable(t *testing.T) {
 		want   string
 	}{
 		{"the API server gives up after a minute", 1000, 9 * time.Second, "the server was unable to return a response in the time allotted"},
-		{"we give up before it", 1, 300 * time.Millisecond, "no answer from the Kubernetes API"},
+		{"we give up before it", 1, 300 * time.Millisecond, "no response from the Kubernetes API"},
 	} {
 		t.Run(c.reason, func(t *testing.T) {
 			l := newSimulatedLabAtSpeed(t, c.speed)
@@ -160,9 +160,9 @@ func TestAnUnusableKubeconfigIsInvalid(t *testing.T) {
 		{"no YAML", "\tx: [", "read kubeconfig"},
 		{"no such context", strings.Replace(good, "current-context: x", "current-context: y", 1), "read kubeconfig"},
 		{"a certificate that is none", strings.Replace(good, "certificate-authority-data: ", "certificate-authority-data: AAAA", 1), "kubeconfig of https://10.0.0.1:6443"},
-		{"it would run a program", execConfig, "runs a program"},
+		{"it would run a program", execConfig, "uses an exec plugin"},
 		{"it would read a file of ours", strings.Replace(execConfig, "exec: {apiVersion: client.authentication.k8s.io/v1, command: rm, interactiveMode: Never}", "tokenFile: /etc/hostname", 1), "refers to files"},
-		{"it would trust anybody", strings.Replace(good, "certificate-authority-data: ", "insecure-skip-tls-verify: true, x-data: ", 1), "does not check the server's certificate"},
+		{"it would trust anybody", strings.Replace(good, "certificate-authority-data: ", "insecure-skip-tls-verify: true, x-data: ", 1), "does not verify the server's certificate"},
 	} {
 		t.Run(c.reason, func(t *testing.T) {
 			_, err := kube.Open([]byte(c.config), nil)

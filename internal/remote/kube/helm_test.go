@@ -38,7 +38,7 @@ func TestReleasesOfHelmWithRemovedVersionsAreFound(t *testing.T) {
 			got = append(got, u.String()+" by "+u.Writer)
 		}
 	}
-	if want := []string{"HorizontalPodAutoscaler default/shop (autoscaling/v1) by Helm, in its release default/shop"}; !slices.Equal(got, want) {
+	if want := []string{"HorizontalPodAutoscaler default/shop (autoscaling/v1) by Helm release default/shop"}; !slices.Equal(got, want) {
 		t.Errorf("found %q", got)
 	}
 }

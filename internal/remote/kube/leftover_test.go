@@ -61,10 +61,10 @@ func TestLeftoversOfTalosAreDeleted(t *testing.T) {
 		}
 		return all
 	}
-	if got, want := found(), []string{"ClusterRole system:left: ", "ConfigMap kube-system/left-now: ", "ConfigMap kube-system/left-to-helm: Helm looks after it now"}; !slices.Equal(got, want) {
+	if got, want := found(), []string{"ClusterRole system:left: ", "ConfigMap kube-system/left-now: ", "ConfigMap kube-system/left-to-helm: Helm now manages it"}; !slices.Equal(got, want) {
 		t.Errorf("left are %q", got)
 	}
-	if got, want := found(), []string{"ConfigMap kube-system/left-to-helm: Helm looks after it now"}; !slices.Equal(got, want) {
+	if got, want := found(), []string{"ConfigMap kube-system/left-to-helm: Helm now manages it"}; !slices.Equal(got, want) {
 		t.Errorf("afterwards, left are %q", got)
 	}
 	is, err := maps.Get(l.Context(), inventory, metav1.GetOptions{})

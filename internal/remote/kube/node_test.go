@@ -81,7 +81,7 @@ func TestANewNodeHasAShortNotReadyReason(t *testing.T) {
 			n.Status.Conditions[0].Message = "[container runtime network not ready: NetworkReady=false reason:NetworkPluginNotReady message:Network plugin returns error: " +
 				"cni plugin not initialized, failed to initialize CSINode: error updating CSINode annotation: timed out waiting for the condition]"
 		})
-		if n, err := l.Node(l.Context(), "young-1"); err != nil || n.Reason != "KubeletNotReady: its network for pods (CNI) is not set up yet" {
+		if n, err := l.Node(l.Context(), "young-1"); err != nil || n.Reason != "KubeletNotReady: its pod network (CNI) is not ready yet" {
 			l.Errorf("reason %q, %v", n.Reason, err)
 		}
 	})

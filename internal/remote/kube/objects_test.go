@@ -46,8 +46,8 @@ func TestObjectsOfAnyKindAreRead(t *testing.T) {
 		}
 		for which, words := range map[kube.ObjectQuery]string{
 			{Kind: "v1/Node", Name: "nobody"}: "nobody",
-			{Kind: "v1/Nothing"}:              "knows no Nothing in version v1",
-			{Kind: "example.com/v1/Thing"}:    "knows no Thing in version example.com/v1",
+			{Kind: "v1/Nothing"}:              "has no Nothing in version v1",
+			{Kind: "example.com/v1/Thing"}:    "has no Thing in version example.com/v1",
 		} {
 			if _, err := l.Objects(l.Context(), which); fleet.KindOf(err) != fleet.NotFound || !strings.Contains(err.Error(), words) {
 				l.Errorf("%+v: %v", which, err)

@@ -67,7 +67,7 @@ func TestServingCertificatesAreApprovedForKnownNamesAndAddressesOnly(t *testing.
 		if err != nil {
 			l.Fatal(err)
 		}
-		for request, want := range map[string]string{"good": "", "foreign-address": "asks for 10.0.0.8", "unknown-node": "not a known node"} {
+		for request, want := range map[string]string{"good": "", "foreign-address": "requests 10.0.0.8", "unknown-node": "not a known node"} {
 			d := findDecision(decisions, request)
 			switch {
 			case want == "" && d.Err != nil:
@@ -117,14 +117,14 @@ func TestAServingRequestMayOnlySpeakForItsNode(t *testing.T) {
 		{"a name is not needed", func(w *csrSpec) { w.template.DNSNames = nil }, ""},
 		{"an RSA kubelet wants key encipherment too", func(w *csrSpec) { w.usages = append(w.usages, certificatesv1.UsageKeyEncipherment) }, ""},
 		{"it would be another node", func(w *csrSpec) { w.template.Subject.CommonName = "system:node:serve-2" }, "has the common name"},
-		{"it would be a master", func(w *csrSpec) { w.template.Subject.Organization = []string{"system:nodes", "system:masters"} }, "has the organisations"},
-		{"it would be the API server's name", func(w *csrSpec) { w.template.DNSNames = []string{"serve-2", "kubernetes.default"} }, `asks for the name "serve-2"`},
-		{"it would be another machine's address", func(w *csrSpec) { w.template.IPAddresses = append(w.template.IPAddresses, net.ParseIP("10.0.0.1")) }, "asks for 10.0.0.1"},
-		{"it could log in", func(w *csrSpec) { w.usages = append(w.usages, certificatesv1.UsageClientAuth) }, `wants to be used for "client auth"`},
-		{"it could not serve", func(w *csrSpec) { w.usages = w.usages[:1] }, "is not for a server"},
-		{"it has a URI", func(w *csrSpec) { w.template.URIs = []*url.URL{u} }, "e-mail addresses or URIs"},
-		{"it has an e-mail address", func(w *csrSpec) { w.template.EmailAddresses = []string{"a@b"} }, "e-mail addresses or URIs"},
-		{"it names nothing", func(w *csrSpec) { w.template.DNSNames, w.template.IPAddresses = nil, nil }, "no name and no address"},
+		{"it would be a master", func(w *csrSpec) { w.template.Subject.Organization = []string{"system:nodes", "system:masters"} }, "has the organizations"},
+		{"it would be the API server's name", func(w *csrSpec) { w.template.DNSNames = []string{"serve-2", "kubernetes.default"} }, `requests the name "serve-2"`},
+		{"it would be another machine's address", func(w *csrSpec) { w.template.IPAddresses = append(w.template.IPAddresses, net.ParseIP("10.0.0.1")) }, "requests 10.0.0.1"},
+		{"it could log in", func(w *csrSpec) { w.usages = append(w.usages, certificatesv1.UsageClientAuth) }, `requests the usage "client auth"`},
+		{"it could not serve", func(w *csrSpec) { w.usages = w.usages[:1] }, "is not for server authentication"},
+		{"it has a URI", func(w *csrSpec) { w.template.URIs = []*url.URL{u} }, "requests email addresses or URIs"},
+		{"it has an e-mail address", func(w *csrSpec) { w.template.EmailAddresses = []string{"a@b"} }, "requests email addresses or URIs"},
+		{"it names nothing", func(w *csrSpec) { w.template.DNSNames, w.template.IPAddresses = nil, nil }, "no name or address"},
 	} {
 		t.Run(c.reason, func(t *testing.T) {
 			w := validCSRSpec("serve-1")

@@ -41,7 +41,7 @@ const (
 	outage   = "prod is down: cp-2 and cp-3 have been off since 12:00 UTC."
 	wantText = outage + ` Switch both on: https://tm.example.com/clusters/prod
 The install of db-1 stopped. No space left <on device> & more.
-Over, after 1 h: test: w-1 has been off since 11:00 UTC.
+Resolved after 1 h: test: w-1 has been off since 11:00 UTC.
 
 https://tm.example.com/`
 )
@@ -54,10 +54,10 @@ func TestAMessageHasALineForEachCause(t *testing.T) {
 		{one.plainText("https://tm.example.com", math.MaxInt), outage + " Switch both on: https://tm.example.com/clusters/prod"},
 		{one.plainText("", math.MaxInt), outage + " Switch both on: talos-manager server power cp-2 cp-3 on"},
 		{slackText(one, "https://tm.example.com"), outage + " <https://tm.example.com/clusters/prod|Switch both on>"},
-		{m.Title(), "2 things need you. " + outage},
+		{m.Title(), "2 alerts. " + outage},
 		{one.Title(), outage},
-		{Message{Resolved: m.Resolved}.Title(), "Over: test: w-1 has been off since 11:00 UTC."},
-		{Message{Test: true}.Title(), "Talos Manager can reach you"},
+		{Message{Resolved: m.Resolved}.Title(), "Resolved: test: w-1 has been off since 11:00 UTC."},
+		{Message{Test: true}.Title(), "Talos Manager test alert"},
 	} {
 		if tc.got != tc.want {
 			t.Errorf("got\n%s\nwant\n%s", tc.got, tc.want)
@@ -149,7 +149,7 @@ func TestChatsGetTheirOwnForms(t *testing.T) {
 	}
 
 	status = http.StatusNotFound
-	if err := send(fleet.Slack, s.URL+"/services/T/B/secret"); err == nil || !strings.Contains(err.Error(), "answers 404") || strings.Contains(err.Error(), "secret") {
+	if err := send(fleet.Slack, s.URL+"/services/T/B/secret"); err == nil || !strings.Contains(err.Error(), "returned 404") || strings.Contains(err.Error(), "secret") {
 		t.Errorf("a chat that is gone: %v", err)
 	}
 	s.Close()

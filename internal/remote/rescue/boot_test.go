@@ -39,7 +39,7 @@ func TestMetaKeepsWhatTheImageHas(t *testing.T) {
 	if err != nil || boot.Meta[rescue.MetaDownloadURLCode] != "SECRET" || boot.Meta[rescue.MetaUUIDOverride] != "u" || boot.Meta[world.MetaDiskImageBootloader] != "dual-boot" {
 		t.Errorf("META holds %v, %v", boot.Meta, err)
 	}
-	if text := got.String(); text != "0xb one-time code, 0xf UUID u, 0x11 boot loaders of the image dual-boot" {
+	if text := got.String(); text != "0xb one-time code, 0xf UUID u, 0x11 image bootloaders dual-boot" {
 		t.Errorf("META is told as %q", text)
 	}
 }
@@ -170,7 +170,7 @@ func TestAnImageForTheOtherFirmwareIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err := s.AddKernelArgument(t.Context(), rescue.Image{Disk: d, Architecture: fleet.AMD64, Firmware: "bios"}, configArgument)
-	if fleet.KindOf(err) != fleet.Refused || !strings.Contains(err.Error(), "cannot boot by bios") {
+	if fleet.KindOf(err) != fleet.Refused || !strings.Contains(err.Error(), "cannot boot with bios") {
 		t.Errorf("an image without GRUB on a BIOS: %v", err)
 	}
 }

@@ -20,7 +20,7 @@ func TestACancelledWriteWipesNothing(t *testing.T) {
 		}
 	}
 	for what, err := range map[string]error{"the image": r.write(t, s, w), "the kernel": r.load(t, s, k)} {
-		if err == nil || !strings.Contains(err.Error(), "it was called off") {
+		if err == nil || !strings.Contains(err.Error(), "it was cancelled") {
 			t.Errorf("%s: %v", what, err)
 		}
 	}

@@ -18,7 +18,7 @@ func TestOnlyASystemThatRunsInMemoryIsARescueSystem(t *testing.T) {
 		{"Debian live from a stick", "overlay / overlay rw,noatime,lowerdir=/run/live/rootfs/filesystem.squashfs/,upperdir=/run/live/overlay/rw,workdir=/run/live/overlay/work 0 0\n" +
 			"tmpfs /run tmpfs rw 0 0\n/dev/sdb1 /run/live/medium iso9660 ro 0 0\n/dev/loop0 /run/live/rootfs/filesystem.squashfs squashfs ro 0 0\ntmpfs /run/live/overlay tmpfs rw 0 0\n", "features", ""},
 		{"Debian live that keeps what it writes on a disk", "overlay / overlay rw,lowerdir=/x,upperdir=/run/live/persistence/sda3/rw,workdir=/x 0 0\ntmpfs /run tmpfs rw 0 0\n" +
-			"/dev/sda3 /run/live/persistence/sda3 ext4 rw 0 0\n", "features\nsda3", "goes to /dev/sda3"},
+			"/dev/sda3 /run/live/persistence/sda3 ext4 rw 0 0\n", "features\nsda3", "go to /dev/sda3"},
 		{"Ubuntu live, whose upper layer no mount shows", "/cow / overlay rw,relatime,lowerdir=/minimal.squashfs,upperdir=/cow/upper,workdir=/cow/work 0 0\n/dev/sr0 /cdrom iso9660 ro 0 0\n", "features", ""},
 		{"the same, with a file system of a disk in use that no mount shows", "/cow / overlay rw,lowerdir=/a,upperdir=/cow/upper,workdir=/cow/work 0 0\n", "features\nsda2", "file system on sda2 is in use"},
 		{"SystemRescue", "airootfs / overlay rw,lowerdir=/run/archiso/sfs/airootfs,upperdir=/run/archiso/cowspace/x/upperdir,workdir=/w 0 0\ntmpfs /run/archiso/cowspace tmpfs rw 0 0\n", "", ""},
@@ -34,11 +34,11 @@ func TestOnlyASystemThatRunsInMemoryIsARescueSystem(t *testing.T) {
 		{"installed on md", "/dev/md2 / ext4 rw 0 0\n", "", "root is on /dev/md2"},
 		{"installed on ZFS", "rpool/ROOT/pve-1 / zfs rw 0 0\n", "", "root is on rpool/ROOT/pve-1"},
 		{"installed, with a root that is gone with every boot", "tmpfs / tmpfs rw 0 0\n/dev/sda2 /nix ext4 rw 0 0\n/dev/sda1 /boot vfat rw 0 0\n", "sda2", "/nix is on /dev/sda2"},
-		{"installed, with an overlay over it", "overlayroot / overlay rw,lowerdir=/media/root-ro,upperdir=/media/root-rw/overlay,workdir=/w 0 0\n/dev/sda1 /media/root-ro ext4 ro 0 0\ntmpfs /media/root-rw tmpfs rw 0 0\n/dev/sda15 /boot/efi vfat rw 0 0\n", "sda1", "lies over the one on /dev/sda1"},
+		{"installed, with an overlay over it", "overlayroot / overlay rw,lowerdir=/media/root-ro,upperdir=/media/root-rw/overlay,workdir=/w 0 0\n/dev/sda1 /media/root-ro ext4 ro 0 0\ntmpfs /media/root-rw tmpfs rw 0 0\n/dev/sda15 /boot/efi vfat rw 0 0\n", "sda1", "is an overlay on /dev/sda1"},
 		{"a container on an installed system", "overlay / overlay rw,lowerdir=/var/lib/docker/overlay2/l/A,upperdir=/var/lib/docker/overlay2/x/diff,workdir=/w 0 0\n/dev/sda1 /etc/hosts ext4 rw 0 0\n", "sda1", "file system on sda1 is in use"},
 		{"a file in a loop on an installed system's disk", "/dev/loop0 / ext4 rw 0 0\n", "loop0\nsda1", "file system on sda1 is in use"},
 		{"something unknown", "x / fancyfs rw 0 0\n", "", "fancyfs"},
-		{"nothing is told", "", "", "does not say"},
+		{"nothing is told", "", "", "does not report"},
 	} {
 		reason := installedSystemReason(parseMounts(tc.mounts+commonMounts), strings.Fields(tc.used))
 		if (reason == "") != (tc.text == "") || !strings.Contains(reason, tc.text) {

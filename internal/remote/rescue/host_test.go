@@ -319,7 +319,7 @@ func TestOnlyTheExpectedMachineIsSpokenTo(t *testing.T) {
 		text   string
 	}{
 		{"another host key than the pinned ones", func(o *rescue.Options) { o.HostKeyPins = []string{"SHA256:other"} }, fleet.Refused, "host key"},
-		{"it does not know our key", func(o *rescue.Options) { o.Key = newSigner(t) }, fleet.Unauthorized, "does not accept our key"},
+		{"it does not know our key", func(o *rescue.Options) { o.Key = newSigner(t) }, fleet.Unauthorized, "the manager's key was rejected"},
 		{"nobody is there", func(o *rescue.Options) { o.Port = 23 }, fleet.Unavailable, "node-1"},
 	} {
 		o := r.options()

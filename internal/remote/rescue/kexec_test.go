@@ -123,10 +123,10 @@ func TestAKernelThatCannotBeStartedChangesNothing(t *testing.T) {
 		kind   fleet.Kind
 		text   string
 	}{
-		"not there":            {rescue.Kernel{URL: assets + "kernel-none", InitramfsURL: assets + "initramfs-amd64.xz"}, nil, fleet.Unavailable, "cannot be had"},
-		"of another machine":   {rescue.Kernel{URL: assets + "kernel-arm64", InitramfsURL: assets + "initramfs-arm64.xz"}, nil, fleet.Refused, "does not take"},
-		"another's modules":    {rescue.Kernel{URL: assets + "kernel-amd64", InitramfsURL: assets + "initramfs-arm64.xz"}, nil, fleet.Refused, "does not take"},
-		"an error page":        {rescue.Kernel{URL: assets + "cmdline-metal-amd64", InitramfsURL: assets + "initramfs-amd64.xz"}, nil, fleet.Refused, "does not take"},
+		"not there":            {rescue.Kernel{URL: assets + "kernel-none", InitramfsURL: assets + "initramfs-amd64.xz"}, nil, fleet.Unavailable, "cannot be downloaded"},
+		"of another machine":   {rescue.Kernel{URL: assets + "kernel-arm64", InitramfsURL: assets + "initramfs-arm64.xz"}, nil, fleet.Refused, "kexec rejected"},
+		"another's modules":    {rescue.Kernel{URL: assets + "kernel-amd64", InitramfsURL: assets + "initramfs-arm64.xz"}, nil, fleet.Refused, "kexec rejected"},
+		"an error page":        {rescue.Kernel{URL: assets + "cmdline-metal-amd64", InitramfsURL: assets + "initramfs-amd64.xz"}, nil, fleet.Refused, "kexec rejected"},
 		"too little memory":    {rescue.Kernel{URL: assets + "kernel-amd64", InitramfsURL: assets + "initramfs-amd64.xz"}, func(s *world.Spec) { s.MemoryBytes = 1 << 30 }, fleet.Refused, "2 GB"},
 		"far too little of it": {rescue.Kernel{URL: assets + "kernel-amd64", InitramfsURL: assets + "initramfs-amd64.xz"}, func(s *world.Spec) { s.MemoryBytes = 100 << 20 }, fleet.Refused, "are free"},
 	} {

@@ -62,7 +62,7 @@ func TestTheClusterOfATalosThatKeepsItInDocumentsIsKnown(t *testing.T) {
 	if d.Talos == nil || d.Talos.ClusterID != "b2xkIGNsdXN0ZXI=" || d.Talos.String() != "Talos of cluster old (https://198.51.100.7:6443)" {
 		t.Fatalf("the earlier Talos is %+v", d.Talos)
 	}
-	if only, reason := verdict.HoldsOnlyTalos(f, d, "prod", ""); only || !strings.Contains(reason, "of cluster old") {
+	if only, reason := verdict.HoldsOnlyTalos(f, d, "prod", ""); only || !strings.Contains(reason, "belongs to cluster old") {
 		t.Errorf("it may be overwritten without a question: %s", reason)
 	}
 }

@@ -48,18 +48,18 @@ func TestAFailedWriteSaysWhyAndLeavesTheDiskUnchangedOrBlank(t *testing.T) {
 		{"no such image", rescue.WriteRequest{URL: src.URL + "/none.raw.zst"}, diskSize, fleet.Unavailable, "404: nothing was written", true},
 		{"nobody serves it", rescue.WriteRequest{URL: fmt.Sprintf("http://127.0.0.1:%d/a.raw.zst", freePort(t)), StallTimeout: time.Second}, diskSize, fleet.Unavailable, "onnect", true},
 		{"no such server", rescue.WriteRequest{URL: "http://nowhere.invalid/a.raw.zst", StallTimeout: time.Second}, diskSize, fleet.Unavailable, "resolve host", true},
-		{"an error page", rescue.WriteRequest{URL: src.add("page.raw.zst", []byte("<html><body>sorry</body></html>"))}, diskSize, fleet.Unavailable, "is no zst file", true},
+		{"an error page", rescue.WriteRequest{URL: src.add("page.raw.zst", []byte("<html><body>sorry</body></html>"))}, diskSize, fleet.Unavailable, "is not a zst file", true},
 		{"an empty file", rescue.WriteRequest{URL: src.add("empty.raw", []byte{})}, diskSize, fleet.Unavailable, "nothing was written", true},
 		{"an image larger than the disk", rescue.WriteRequest{URL: src.add("a.raw.zst", zst)}, 32 << 20, fleet.Refused, "has 33554432: nothing was written", true},
 		{"a raw image larger than the disk", rescue.WriteRequest{URL: src.add("a.raw", img)}, 32 << 20, fleet.Refused, "has 33554432: nothing was written", true},
 		{"an image larger than the disk, which it does not say before", rescue.WriteRequest{URL: src.add("a.raw.xz", compressImage(t, dir, img, "xz"))}, 32 << 20, fleet.Refused, "is larger than disk", false},
 		{"an image for another architecture by its name", rescue.WriteRequest{URL: src.add("metal-"+name+".raw.zst", zst)}, diskSize, fleet.Refused, "is for " + name, true},
 		{"an image for another architecture by what it boots", rescue.WriteRequest{URL: src.add("b.raw.zst", wrong)}, diskSize, fleet.Refused, "boots on " + name, false},
-		{"another checksum than the expected one", rescue.WriteRequest{URL: src.URL + "/a.raw.zst", SHA256: strings.Repeat("0", 64)}, diskSize, fleet.Refused, "expected was 0000", true},
+		{"another checksum than the expected one", rescue.WriteRequest{URL: src.URL + "/a.raw.zst", SHA256: strings.Repeat("0", 64)}, diskSize, fleet.Refused, "expected 0000", true},
 		{"a flipped bit", rescue.WriteRequest{URL: src.add("flipped.raw.zst", flipped)}, diskSize, fleet.Refused, "cannot be unpacked", false},
 		{"half a file", rescue.WriteRequest{URL: src.add("half.raw.zst", zst[:len(zst)/2])}, diskSize, fleet.Refused, "cannot be unpacked", false},
 		{"half a raw image is no image of that size", rescue.WriteRequest{URL: src.URL + "/none.raw"}, diskSize, fleet.Unavailable, "404", true},
-		{"a clock that is far off", rescue.WriteRequest{URL: clock + "/a.raw.zst"}, diskSize, fleet.Refused, "the clock of this machine says", true},
+		{"a clock that is far off", rescue.WriteRequest{URL: clock + "/a.raw.zst"}, diskSize, fleet.Refused, "this machine's clock reads", true},
 	} {
 		disk, file := newLoopDisk(t, dir, tc.size)
 		before := fileHexSum(t, file)

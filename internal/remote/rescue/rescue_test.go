@@ -118,10 +118,10 @@ func TestWriteStatus(t *testing.T) {
 	}{
 		{"runs", "token=op1\nphase=writing\nexit=\nrunning=yes\nbytes=1048576\nlog=\nwriting: /dev/sda\n", true, ""},
 		{"ended well", "token=op1\nphase=written\nexit=0\nrunning=no\nlog=\nwritten: /dev/sda\n", true, ""},
-		{"wrong checksum", "token=op1\nphase=checking\nexit=65\nrunning=no\nlog=\nimage x has checksum a, expected was b: nothing was written\n", false, "expected was b"},
+		{"wrong checksum", "token=op1\nphase=checking\nexit=65\nrunning=no\nlog=\nimage x has checksum a, expected b: nothing was written\n", false, "expected b"},
 		{"killed", "token=op1\nphase=writing\nexit=\nrunning=no\nlog=\n", false, "killed while writing"},
 		{"it ended without a word", "token=op1\nphase=writing\nexit=1\nrunning=no\nlog=\n", false, "exit status 1"},
-		{"the disk is held", "token=op1\nphase=wiping\nexit=71\nrunning=no\nlog=\nsomething on disk /dev/sda does not let go of it\n", false, "does not let go"},
+		{"the disk is held", "token=op1\nphase=wiping\nexit=71\nrunning=no\nlog=\ndisk /dev/sda is still in use\n", false, "is still in use"},
 		{"disk failed", "token=op1\nphase=writing\nexit=74\nrunning=no\nlog=\nx\ndd: error writing '/dev/sda': Input/output error\n", false, "Input/output error"},
 	} {
 		st := parseWriteStatus(tc.out)

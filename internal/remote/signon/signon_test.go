@@ -233,32 +233,32 @@ func TestABadLoginIsRefusedWithItsReason(t *testing.T) {
 		kind fleet.Kind
 		stub
 	}{
-		{`calls itself "https://id.example/"; they must match to the letter`, broken, stub{discovery: object{"issuer": issuer + "/"}}},
-		{"all tenants of Entra", broken, stub{config: signon.Config{Issuer: issuer + "/common/v2.0"}, discovery: object{"issuer": issuer + "/{tenantid}/v2.0"}}},
-		{"not an https address", broken, stub{discovery: object{"token_endpoint": "http://id.example/token"}}},
-		{"more than 512 KiB", broken, stub{discovery: object{"more": strings.Repeat("x", 1<<20)}}},
+		{`reports "https://id.example/"; they must match exactly`, broken, stub{discovery: object{"issuer": issuer + "/"}}},
+		{"Entra's multi-tenant URL", broken, stub{config: signon.Config{Issuer: issuer + "/common/v2.0"}, discovery: object{"issuer": issuer + "/{tenantid}/v2.0"}}},
+		{"not an https URL", broken, stub{discovery: object{"token_endpoint": "http://id.example/token"}}},
+		{"exceeds 512 KiB", broken, stub{discovery: object{"more": strings.Repeat("x", 1<<20)}}},
 		{"clock is about 2h0m ahead of that of id.example", broken, stub{behind: 2 * time.Hour}},
 		{"clock is about 3m ahead of", broken, stub{behind: 3 * time.Minute}},
 		{"clock is about 10m behind", broken, stub{behind: -10 * time.Minute}},
 
-		{"another login than the last", refused, stub{answer: url.Values{"state": {"other"}}}},
+		{"does not match the last login", refused, stub{answer: url.Values{"state": {"other"}}}},
 		{`came from the issuer "https://other.example"`, refused, stub{answer: url.Values{"iss": {"https://other.example"}}}},
-		{"does not name its issuer", refused, stub{discovery: object{"authorization_response_iss_parameter_supported": true}}},
-		{"refused the login: access_denied not assigned", refused, stub{answer: url.Values{"error": {"access_denied"}, "error_description": {"not\nassigned"}}}},
+		{"has no issuer", refused, stub{discovery: object{"authorization_response_iss_parameter_supported": true}}},
+		{"rejected the login: access_denied not assigned", refused, stub{answer: url.Values{"error": {"access_denied"}, "error_description": {"not\nassigned"}}}},
 		{"more than 8 KiB", refused, stub{answer: url.Values{"code": {strings.Repeat("x", 1<<16)}}}},
 
 		{"oidc-client-secret", broken, stub{token: answerWith(401, `{"error":"invalid_client","error_description":"s3cret is wrong"}`)}},
 		{"refused: invalid_grant … was used", refused, stub{token: answerWith(400, `{"error":"invalid_grant","error_description":"c0de was used"}`)}},
 		{"it redirects", broken, stub{token: answerWith(307, "")}},
 		{"sent no ID token", broken, stub{token: answerWith(200, `{"access_token":"a"}`)}},
-		{"more than 512 KiB", broken, stub{claims: toJSON(object{"more": strings.Repeat("x", 1<<20)})}},
+		{"exceeds 512 KiB", broken, stub{claims: toJSON(object{"more": strings.Repeat("x", 1<<20)})}},
 		{"signature", broken, stub{wrongKey: true}},
 		{"different provider", broken, stub{claims: `{"iss":"https://other.example"}`}},
 		{"expected audience", broken, stub{claims: `{"aud":"other"}`}},
 		{"token is expired", broken, stub{claims: `{"exp":1}`}},
 		{`issued to the client "other"`, refused, stub{claims: `{"aud":["manager","other"],"azp":"other"}`}},
 		{"ID token belongs to another login", refused, stub{claims: `{"nonce":null}`}},
-		{"answered for another person", refused, stub{userinfo: `{"sub":"2","groups":["ops"]}`}},
+		{"returned a different user", refused, stub{userinfo: `{"sub":"2","groups":["ops"]}`}},
 		{"userinfo endpoint", broken, stub{userinfo: `<html>`}},
 
 		{"sub is empty", refused, stub{claims: `{"sub":""}`}},
@@ -274,8 +274,8 @@ func TestABadLoginIsRefusedWithItsReason(t *testing.T) {
 		{"more than 200; use app roles", refused, stub{claims: `{"_claim_names":{"groups":"src1"},"_claim_sources":{"src1":{"endpoint":"https://graph.example"}}}`}},
 		{"more than 200; use app roles", refused, stub{claims: `{"hasgroups":true}`}},
 
-		{"only people of firm.example", refused, stub{config: google, claims: `{"email":"anna@firm.example","email_verified":true}`}},
-		{"only people of firm.example", refused, stub{config: firm, claims: `{"hd":"firm.example","email":"anna@other.example","email_verified":true}`}},
+		{"only users in firm.example", refused, stub{config: google, claims: `{"email":"anna@firm.example","email_verified":true}`}},
+		{"only users in firm.example", refused, stub{config: firm, claims: `{"hd":"firm.example","email":"anna@other.example","email_verified":true}`}},
 		{"xms_edov", refused, stub{config: firm, claims: `{"email":"anna@firm.example","email_verified":false,"xms_edov":true}`}},
 		{"has not verified", refused, stub{config: firm, claims: `{"email":"anna@firm.example"}`, userinfo: `{"sub":"1","email":"anna@other.example","email_verified":true}`}},
 	} {
@@ -294,10 +294,10 @@ func TestARefreshTellsARefusalFromSilenceAndKeepsTheToken(t *testing.T) {
 	}{
 		{"invalid_grant", "old", fleet.Unauthorized, stub{token: answerWith(400, `{"error":"invalid_grant"}`)}},
 		{"invalid_request", "old", fleet.Unauthorized, stub{token: answerWith(400, `{"error":"invalid_request"}`)}},
-		{"another person", "rotated", fleet.Unauthorized, stub{claims: `{"sub":"2"}`}},
+		{"a different user", "rotated", fleet.Unauthorized, stub{claims: `{"sub":"2"}`}},
 		{"502", "old", fleet.Unavailable, stub{token: answerWith(502, "<html>")}},
 		{"429", "old", fleet.Unavailable, stub{token: answerWith(429, `{"error":"slow_down"}`)}},
-		{"as its client", "old", fleet.Unavailable, stub{token: answerWith(401, `{"error":"invalid_client"}`)}},
+		{"client credentials", "old", fleet.Unavailable, stub{token: answerWith(401, `{"error":"invalid_client"}`)}},
 		{"userinfo", "rotated", fleet.Unavailable, stub{userinfo: "<html>"}},
 	} {
 		t.Run(c.want, func(t *testing.T) {
@@ -327,7 +327,7 @@ func TestASilentProviderCostsOneTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
 		id, err := signon.New(signon.Config{Issuer: issuer, Transport: silence{}}).Refresh(t.Context(), "1", "old")
-		wantError(t, err, fleet.Unavailable, "does not answer")
+		wantError(t, err, fleet.Unavailable, "does not respond")
 		if waited := time.Since(start); waited != signon.Timeout || id.RefreshToken != "old" {
 			t.Errorf("waited %s, and keeps %q", waited, id.RefreshToken)
 		}
@@ -340,7 +340,7 @@ func TestOnlyALogoutTokenLogsOut(t *testing.T) {
 	}
 	for want, s := range map[string]*stub{
 		"signature": {wrongKey: true}, "audience": {claims: `{"aud":"other"}`}, "missing required": {claims: `{"events":null}`},
-		"no claim sub": {claims: `{"sub":null}`}, "more than 16 KiB": {claims: toJSON(object{"more": strings.Repeat("x", 1<<16)})},
+		"no sub claim": {claims: `{"sub":null}`}, "exceeds 16 KiB": {claims: toJSON(object{"more": strings.Repeat("x", 1<<16)})},
 	} {
 		_, err := s.provider().VerifyLogout(t.Context(), s.sign(logout()))
 		wantError(t, err, fleet.Invalid, want)

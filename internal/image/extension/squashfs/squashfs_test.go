@@ -192,7 +192,7 @@ func TestInvalidFilesAreRejected(t *testing.T) {
 
 	for want, files := range map[string][]File{
 		"listed twice":        {{Path: "a"}, {Path: "/a"}},
-		"leaves the root":     {{Path: "a/../../b"}},
+		"escapes the root":    {{Path: "a/../../b"}},
 		"longer than 255":     {{Path: strings.Repeat("n", 256)}},
 		"longer than 4095":    {{Path: strings.Repeat("n/", 2100)}},
 		"zero byte":           {{Path: "a\x00b"}},

@@ -40,16 +40,16 @@ func TestSecretsStayOutOfOutputAndMessages(t *testing.T) {
 		patch    = talconfig + `patches: ["@a.yaml"]`
 	)
 	checkCases(t, []importCase{
-		{"two nodes of one name", Talhelper, files{"talconfig.yaml": talconfig + "nodes:\n- {hostname: a.x, " + password + "}\n- {hostname: a.y}"}, "talconfig.yaml:7: the node in line 6 is also called a"},
+		{"two nodes of one name", Talhelper, files{"talconfig.yaml": talconfig + "nodes:\n- {hostname: a.x, " + password + "}\n- {hostname: a.y}"}, "talconfig.yaml:7: the node on line 6 is also named a"},
 		{"a dollar sign in an encrypted patch", Talhelper, files{"talconfig.yaml": patch, "a.yaml": "# sealed\na: pa$hidden"}, "a.yaml:1: a variable has no value"},
 		{"a dollar sign in the bundle", Talhelper, files{"talconfig.yaml": talconfig, "talsecret.yaml": "a: b\nc: pa$hidden"}, "talsecret.yaml:2: a variable has no value"},
-		{"braces in an encrypted patch", Talhelper, files{"talconfig.yaml": patch, "a.yaml": "# sealed\na: 'pa{{hidden}}'"}, "a: the template fails"},
+		{"braces in an encrypted patch", Talhelper, files{"talconfig.yaml": patch, "a.yaml": "# sealed\na: 'pa{{hidden}}'"}, "a: template error"},
 		{
 			"a password that looks like an alias", Talhelper,
 			files{"talconfig.yaml": talconfig, "talenv.yaml": "A: b\nX: *hidden"},
 			"talenv.yaml:2: an alias (*) has no anchor",
 		},
-		{"a password that looks like a tag", Talhelper, files{"talconfig.yaml": talconfig, "talenv.yaml": "X: !!int hidden"}, "talenv.yaml:1: not YAML"},
+		{"a password that looks like a tag", Talhelper, files{"talconfig.yaml": talconfig, "talenv.yaml": "X: !!int hidden"}, "talenv.yaml:1: invalid YAML"},
 		{"an encrypted talconfig", Talhelper, files{"talconfig.yaml": talconfig + "domain: ENC[hidden]"}, "talconfig.yaml:5: domain is encrypted"},
 		{"an encrypted kernel argument", Omni, files{"template.yaml": "kind: Cluster\nname: prod\nkernelArgs:\n- ENC[hidden]"}, "template.yaml:4: entry is encrypted"},
 		{"an encrypted hostname", Omni, files{"template.yaml": omniSet + "--- {kind: Machine, name: a, patches: [{file: a.yaml}]}", "a.yaml": "# sealed\nmachine: {network: {hostname: hidden}}"}, "secret: server/a/patches.a"},
@@ -71,7 +71,7 @@ func TestNothingChangesItsMeaningSilently(t *testing.T) {
 		{"an override without patches", Talhelper, files{"talconfig.yaml": modules + "nodes: [{hostname: a, overridePatches: true}]"}, kept},
 		{"an override for the only worker", Talhelper, files{"talconfig.yaml": modules + "nodes: [{hostname: a, overridePatches: true, patches: []}]"}, "a new server does not get it"},
 		{"an empty encrypted value", Talhelper, files{"talconfig.yaml": talconfig + "domain: ${X:-a.local}", "talenv.sops.yaml": "# sealed\nX: ''"}, "dnsDomain: a.local"},
-		{"an encrypted value, plain and in a function", Talhelper, files{"talconfig.yaml": talconfig + `patches: ['a: $X {{ env "X" | b64enc }}']`, "talenv.sops.yaml": sealedTalenv}, "computes with an encrypted value"},
+		{"an encrypted value, plain and in a function", Talhelper, files{"talconfig.yaml": talconfig + `patches: ['a: $X {{ env "X" | b64enc }}']`, "talenv.sops.yaml": sealedTalenv}, "uses an encrypted value in an expression"},
 		{"a patch for all, and no workers yet", Talhelper, files{"talconfig.yaml": talconfig + "patches: ['debug: true']\ncontrolPlane: {patches: ['debug: false']}\nnodes: [{hostname: a, controlPlane: true}]"}, kept},
 		{"the name of the only node", Topf, files{"topf.yaml": oneNode, "all/a.yaml.tpl": "a: {{ .Node.Host }}"}, "a is copied to the servers"},
 		{"the role of the only node", Topf, files{"topf.yaml": oneNode, "all/a.yaml.tpl": `{{ if ne .Node.Role "worker" }}a: b{{ end }}`}, "controlPlanes:\n  patches:"},

@@ -8,8 +8,8 @@ import (
 func TestSyntaxErrorsNameTheirCause(t *testing.T) {
 	checkCases(t, []importCase{
 		{"a tab", Talhelper, files{"talconfig.yaml": talconfig + "nodes:\n\t- a"}, "talconfig.yaml:6: this line is indented with a tab"},
-		{"a code fence", Topf, files{"topf.yaml": "```yaml\n" + topfFile}, "topf.yaml:1: this line is a code fence"},
-		{"a tab in a patch", Topf, files{"topf.yaml": topfFile, "all/a.yaml": "a:\n\tb: c"}, "its line 2: this line is indented with a tab"},
+		{"a code fence", Topf, files{"topf.yaml": "```yaml\n" + topfFile}, "topf.yaml:1: this line is a Markdown code fence"},
+		{"a tab in a patch", Topf, files{"topf.yaml": topfFile, "all/a.yaml": "a:\n\tb: c"}, "patch: line 2: this line is indented with a tab"},
 	})
 }
 

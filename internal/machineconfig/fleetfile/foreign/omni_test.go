@@ -80,23 +80,23 @@ func TestOmniConvertsOrNamesEachCase(t *testing.T) {
 		return set + "--- {kind: Machine, name: a, install: {diskSelector: '" + selector + "'}}"
 	}
 	for _, test := range []struct{ reason, template, want string }{
-		{"an empty file", "", "is no cluster template"},
-		{"a resource of Omni", "metadata: {type: Clusters.omni.sidero.dev}", "is no cluster template"},
-		{"two clusters", cluster + "--- " + cluster, "template.yaml:2: a template has one Cluster, and line 1"},
+		{"an empty file", "", "is not a cluster template"},
+		{"a resource of Omni", "metadata: {type: Clusters.omni.sidero.dev}", "is not a cluster template"},
+		{"two clusters", cluster + "--- " + cluster, "template.yaml:2: only one Cluster is allowed; the first is on line 1"},
 		{"another kind", cluster + "--- {kind: Worker}", "template.yaml:2: document: its kind is not"},
-		{"a name that we cannot use", "{kind: Cluster, name: My_Prod}", "the cluster is called my-prod"},
+		{"a name that we cannot use", "{kind: Cluster, name: My_Prod}", "the cluster is named my-prod"},
 		{"a machine in two sets", set + "--- {kind: ControlPlane, machines: [A]}", "template.yaml:3: machine a: it is listed twice"},
-		{"two documents for a machine", set + strings.Repeat("--- {kind: Machine, name: a}\n", 2), "is also in line 3"},
+		{"two documents for a machine", set + strings.Repeat("--- {kind: Machine, name: a}\n", 2), "is already defined on line 3"},
 		{"one set of workers needs no config", cluster + "--- {kind: Workers, patches: [{name: a, inline: {debug: true}}]}", "workers:\n  patches:"},
 		{"a patch without text", patch("{name: a}"), "needs either file or inline"},
-		{"a patch that is no YAML", patch("{name: a, inline: 'a: ['}"), "patch: its line 1: not YAML"},
-		{"one ID twice", patch("{idOverride: a, inline: {debug: true}}, {idOverride: a, inline: {debug: false}}"), "has the ID a"},
+		{"a patch that is no YAML", patch("{name: a, inline: 'a: ['}"), "patch: line 1: invalid YAML"},
+		{"one ID twice", patch("{idOverride: a, inline: {debug: true}}, {idOverride: a, inline: {debug: false}}"), "duplicate ID a"},
 		{"a patch of the older form", patch("{name: a, inline: {machine: {kubelet: {extraArgs: {v: '2'}}}}}"), "configForm: v1.13"},
 		{"an encrypted template", "# sealed\n" + patch("{name: a, inline: {debug: true}}"), "secret: cluster/prod/patches.a"},
 		{"a serial number", disk(`disk.serial == "S675"`), "installDisk: rule:serial=S675"},
 		{"a size in bytes", disk("disk.size < 2000000000000u"), "installDisk: rule:size<2000000000000B"},
-		{"a star is no wildcard in CEL", disk(`disk.model == "A*"`), "no disk rule means the same"},
-		{"one unknown condition", disk(`disk.rotational && disk.bus_path == "x"`), "no disk rule means the same"},
+		{"a star is no wildcard in CEL", disk(`disk.model == "A*"`), "no equivalent disk rule"},
+		{"one unknown condition", disk(`disk.rotational && disk.bus_path == "x"`), "no equivalent disk rule"},
 	} {
 		got := outputOrError(Omni(writeFiles(t, t.TempDir(), map[string]string{"template.yaml": test.template}), mockOptions))
 		if !strings.Contains(got, test.want) {

@@ -56,19 +56,19 @@ func TestTerraformStateKeepsItsMeaning(t *testing.T) {
 func TestTerraformConvertsOrNamesEachCase(t *testing.T) {
 	for _, test := range []struct{ reason, state, want string }{
 		{"nothing", "", "stdin is empty"},
-		{"half a state", testState(t)[:2000], "is not JSON, or is cut off"},
+		{"half a state", testState(t)[:2000], "is not a state file: invalid or truncated JSON"},
 		{"OpenTofu's encryption", `{"serial": 1, "encrypted_data": "abcd", "encryption_version": "v0"}`, "is encrypted by OpenTofu"},
-		{"an old state", `{"version": 3, "modules": []}`, "no state of version 4"},
+		{"an old state", `{"version": 3, "modules": []}`, "not a version 4"},
 		{"terraform show", `{"format_version": "1.0", "values": {}}`, "terraform show"},
 		{"after destroy", `{"version": 4, "resources": []}`, "has no resources"},
 		{"no Talos", `{"version": 4, "resources": [{"mode": "managed", "type": "aws_vpc"}]}`, "no data source talos_machine_configuration"},
 		{"incomplete secrets", testState(t, `"os": {`, `"other": {`), "complete machine_secrets"},
 		{"two clusters", testState(t, `"cluster_name": "prod"`, `"cluster_name": "test"`), "name: prod-control-1\ncluster: test"},
 		{"two clusters of one name", testState(t, `"id": "`, `"id": "other`), "same cluster name, but different secrets"},
-		{"two versions", testState(t, `"1.35.2"`, `"1.34.1"`), "kubernetes_version 1.35.2: a cluster has only one, and got 1.34.1"},
+		{"two versions", testState(t, `"1.35.2"`, `"1.34.1"`), "kubernetes_version 1.35.2: a cluster has only one; using 1.34.1"},
 		{"an unknown image", testState(t, "metal-installer/d1", "metal-installer/f1"), "the state lacks its schematic"},
 		{"no image", strings.ReplaceAll(testState(t), "image", "other"), "Check talosVersion: v1.12"},
-		{"a node with a DNS name", testState(t, `"198.51.100.10"`, `"web.example.com"`), "web.example.com is no IP address"},
+		{"a node with a DNS name", testState(t, `"198.51.100.10"`, `"web.example.com"`), "web.example.com is not an IP address"},
 		{"a node twice", testState(t, `"198.51.100.10"`, `"198.51.100.8"`), "an earlier resource configures the same node"},
 		{"a control plane as endpoint", testState(t, `"198.51.100.7"`, `"203.0.113.1"`), "name: prod-db-1\naddress: 10.0.88.2"},
 	} {

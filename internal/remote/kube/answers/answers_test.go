@@ -58,7 +58,7 @@ func TestAPodThatDoesNotAnswerIsCounted(t *testing.T) {
 	s.current.Store(&discoveryv1.EndpointSliceList{})
 	_, before := c.Totals()
 	waitFor(t, "nobody to count as lost", func() bool { _, failures := c.Totals(); return failures > before+1 })
-	if answered, failures := c.Stop(); len(answered) != 1 || answered["web-1"] == 0 || failures[len(failures)-1] != "nobody is there to ask" {
+	if answered, failures := c.Stop(); len(answered) != 1 || answered["web-1"] == 0 || failures[len(failures)-1] != "no node is available to query" {
 		t.Errorf("answered: %v, lost: %q", answered, failures)
 	}
 }

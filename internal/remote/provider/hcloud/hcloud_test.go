@@ -242,7 +242,7 @@ func TestArmingFailsIfBothKeyNamesAreTaken(t *testing.T) {
 		return newResponse(r, 200, "application/json", `{"ssh_keys":[]}`)
 	})}})
 	_, err := d.ArmRescue(t.Context(), "4711", providertest.NewKey(t))
-	if fleet.KindOf(err) != fleet.Invalid || !strings.Contains(err.Error(), "upload our SSH key") {
+	if fleet.KindOf(err) != fleet.Invalid || !strings.Contains(err.Error(), "upload the manager's SSH key") {
 		t.Errorf("got %v (%s)", err, fleet.KindOf(err))
 	}
 }

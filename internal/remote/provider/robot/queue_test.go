@@ -80,7 +80,7 @@ func TestAPowerCycleGoesOnInTheNextStep(t *testing.T) {
 					if err == nil {
 						break
 					}
-					if fleet.KindOf(err) != fleet.Conflict || !strings.Contains(err.Error(), "it is being switched off") {
+					if fleet.KindOf(err) != fleet.Conflict || !strings.Contains(err.Error(), "it is powering off") {
 						t.Fatalf("nobody is told what goes on: %v", err)
 					}
 					time.Sleep(5 * time.Second)

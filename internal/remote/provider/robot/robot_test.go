@@ -66,7 +66,7 @@ func TestErrorsAreOfTheirKind(t *testing.T) {
 		{"no such server", `404 {"error":{"status":404,"code":"SERVER_NOT_FOUND","message":"server not found"}}`, fleet.NotFound, "SERVER_NOT_FOUND"},
 		{"code decides, not status", `200 {"error":{"status":404,"code":"SERVER_NOT_FOUND","message":"server not found"}}`, fleet.NotFound, "SERVER_NOT_FOUND"},
 		{"a conflict nobody has described", `409 {"error":{"status":409,"code":"NEW_CONFLICT","message":"busy"}}`, fleet.Conflict, "NEW_CONFLICT"},
-		{"a technician is there", `409 {"error":{"status":409,"code":"RESET_MANUAL_ACTIVE","message":"manual"}}`, fleet.Refused, "a technician is at work on the server: 409 RESET_MANUAL_ACTIVE"},
+		{"a technician is there", `409 {"error":{"status":409,"code":"RESET_MANUAL_ACTIVE","message":"manual"}}`, fleet.Refused, "a technician is working on the server: 409 RESET_MANUAL_ACTIVE"},
 		{"forbidden is not the rate limit", `403 {"error":{"status":403,"code":"FORBIDDEN","message":"no"}}`, fleet.Forbidden, "FORBIDDEN"},
 		{"rate limit as documented", `403 {"error":{"status":403,"code":"RATE_LIMIT_EXCEEDED","message":"x","max_request":200,"interval":3600}}`, fleet.Exhausted, "robot /server"},
 		{"rate limit as seen", `403 {"error":{"status":403,"code":"RATE_LIMIT_EXCEEDED","message":"x","max_requests":200,"interval":60}}`, fleet.Exhausted, "robot /server"},
@@ -252,7 +252,7 @@ func TestCallsWaitWhileTheAddressIsBlocked(t *testing.T) {
 		for range 3 {
 			_, err := d.List(t.Context())
 			var at interface{ RetryAt() time.Time }
-			if fleet.KindOf(err) != fleet.Unavailable || !errors.As(err, &at) || time.Until(at.RetryAt()) != blockDuration || !strings.Contains(fleet.HintOf(err), "by itself at ") {
+			if fleet.KindOf(err) != fleet.Unavailable || !errors.As(err, &at) || time.Until(at.RetryAt()) != blockDuration || !strings.Contains(fleet.HintOf(err), "resumes automatically at ") {
 				t.Fatalf("got %v (%s), hint %q", err, fleet.KindOf(err), fleet.HintOf(err))
 			}
 		}
@@ -540,7 +540,7 @@ func TestATechnicianIsNotDisturbed(t *testing.T) {
 	s := newSim(t, 1, hetzner.RobotOptions{})
 	s.robot.Inject(hetzner.Fault{Method: "POST", Path: "/reset/*", Status: 409, Code: "RESET_MANUAL_ACTIVE", Message: "manual reset is already active"})
 	err := New(s.options()).Reset(t.Context(), "321", provider.HardReset)
-	if !strings.Contains(fmt.Sprint(err), "a technician is at work on the server") || fleet.KindOf(err) != fleet.Refused || !strings.Contains(fleet.HintOf(err), "wait for the mail") {
+	if !strings.Contains(fmt.Sprint(err), "a technician is working on the server") || fleet.KindOf(err) != fleet.Refused || !strings.Contains(fleet.HintOf(err), "wait for the email") {
 		t.Errorf("got %v (%s), hint %q", err, fleet.KindOf(err), fleet.HintOf(err))
 	}
 }
