@@ -112,14 +112,14 @@ func TestTheCredentialCommandCachesUntilItsCertificateEnds(t *testing.T) {
 
 	l.away.Store(true)
 	l.want("cached", 24*time.Minute, true, 0, "")
-	l.want("the manager is away at the renewal", 26*time.Minute, true, 1, "your access to prod ends in")
+	l.want("the manager is away at the renewal", 26*time.Minute, true, 1, "your access to prod expires in")
 	l.want("it is not asked again at once", 26*time.Minute, true, 0, "")
-	l.want("it is away at the end", 30*time.Minute, false, 1, "no certificate for cluster prod: the manager at "+l.url+" does not answer")
+	l.want("it is away at the end", 30*time.Minute, false, 1, "no certificate for cluster prod: the manager at "+l.url+" is unreachable")
 	l.want("the way out is named", 30*time.Minute, false, 1, "talosctl kubeconfig")
 
 	l.away.Store(false)
 	status, stderr := l.credential(2*time.Hour, l.url)
-	if left := time.Until(status.ExpirationTimestamp.Time) - 2*time.Hour; left > 29*time.Minute || left < 28*time.Minute || !strings.Contains(stderr, "differ by 2 h") {
+	if left := time.Until(status.ExpirationTimestamp.Time) - 2*time.Hour; left > 29*time.Minute || left < 28*time.Minute || !strings.Contains(stderr, "differs from the manager's by 2 h") {
 		t.Errorf("on a computer that is two hours ahead, it has %s left, and says: %s", left, stderr)
 	}
 	l.want("the clock was set back", 0, true, 1, "")
@@ -127,7 +127,7 @@ func TestTheCredentialCommandCachesUntilItsCertificateEnds(t *testing.T) {
 	if _, err := l.app.Store.ChangeToken(t.Context(), "ci", func(token *store.Token) error { token.ExpiresAt = time.Now(); return nil }); err != nil {
 		t.Fatal(err)
 	}
-	l.want("a refusal ends the cached certificate", 26*time.Minute, false, 1, "token ci has expired: it was good until")
+	l.want("a refusal ends the cached certificate", 26*time.Minute, false, 1, "token ci has expired: it was valid until")
 	l.want("for good", 0, false, 1, "token renew ci")
 }
 

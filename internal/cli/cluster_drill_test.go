@@ -125,7 +125,7 @@ func TestADrillBringsAClusterBack(t *testing.T) {
 	d.addBackup(t, "good.tar.age", drilltest.Snapshot(t), drilltest.ControlPlaneConfig(t, etcd, api, drilltest.EncryptionKey()))
 
 	code, out, said := d.run(t)
-	if last := d.lastDrill(t); code != 0 || !strings.Contains(out, "2, all could be decrypted") || last.Result != fleet.DrillPassed || last.Name != "good.tar.age" ||
+	if last := d.lastDrill(t); code != 0 || !strings.Contains(out, "2, all decrypted") || last.Result != fleet.DrillPassed || last.Name != "good.tar.age" ||
 		last.Nodes != drilltest.Nodes || last.Namespaces != drilltest.Namespaces || last.Secrets != drilltest.Secrets || last.Actor == "" {
 		t.Fatalf("it ends with %d, %+v:\n%s\n%s", code, last, out, said)
 	}
@@ -187,9 +187,9 @@ func TestADrillSaysWhatStopsIt(t *testing.T) {
 	}
 	says("no backup", 4, "", []string{"has no backup yet", "cluster backup create prod"})
 	d.addBackup(t, "good.tar.age", data, config)
-	says("no registry", 8, fleet.DrillNotStarted, []string{"good.tar.age is whole", "not started: 127.0.0.1:1/etcd:v3.6.8 cannot be fetched", "does this machine reach the registry?"})
-	says("another key", 6, "", []string{"this key does not open the backup"}, "--identity", other)
-	says("no key", 3, "", []string{"name the key file from age-keygen"}, "--identity", "nowhere.key")
+	says("no registry", 8, fleet.DrillNotStarted, []string{"good.tar.age is intact", "not started: 127.0.0.1:1/etcd:v3.6.8 cannot be fetched", "check that this machine can reach the registry"})
+	says("another key", 6, "", []string{"this key cannot decrypt the backup"}, "--identity", other)
+	says("no key", 3, "", []string{"pass the key file from age-keygen"}, "--identity", "nowhere.key")
 	says("a folder that cannot be", 1, "", []string{"not a directory"}, "--cache-dir", filepath.Join(other, "x"))
 
 	d.addBackup(t, "foreign.tar.age", foreign, config)
@@ -197,7 +197,7 @@ func TestADrillSaysWhatStopsIt(t *testing.T) {
 	if err := os.Truncate(filepath.Join(d.dir, "good.tar.age"), 1000); err != nil {
 		t.Fatal(err)
 	}
-	says("a backup that was cut short", 3, fleet.DrillFailed, []string{"it has changed: its SHA-256"}, "--backup", "good.tar.age")
+	says("a backup that was cut short", 3, fleet.DrillFailed, []string{"checksum mismatch: SHA-256"}, "--backup", "good.tar.age")
 	if err := os.Remove(filepath.Join(d.dir, "good.tar.age")); err != nil {
 		t.Fatal(err)
 	}

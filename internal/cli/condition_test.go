@@ -23,10 +23,10 @@ func TestAnUnqueriedStateShowsAsUnknown(t *testing.T) {
 		why, want string
 		say       func(*term.Table)
 	}{
-		{"Talos answers", "1 of 1 members run, cp-1 leads", func(t *term.Table) { writeVitals(t, v) }},
-		{"it does not", "not known: Talos does not answer, for 5m", func(t *term.Table) { writeVitals(t, &shut) }},
-		{"a node is silent", "no answer", func(t *term.Table) { writeHealthTable(t, client.ClusterHealth{Nodes: []client.NodeHealth{silent}}) }},
-		{"there was no time for it", "not asked", func(t *term.Table) { writeHealthTable(t, client.ClusterHealth{Nodes: []client.NodeHealth{unasked}}) }},
+		{"Talos answers", "1 of 1 members running, cp-1 is the leader", func(t *term.Table) { writeVitals(t, v) }},
+		{"it does not", "unknown: Talos does not answer, for 5m", func(t *term.Table) { writeVitals(t, &shut) }},
+		{"a node is silent", "unreachable", func(t *term.Table) { writeHealthTable(t, client.ClusterHealth{Nodes: []client.NodeHealth{silent}}) }},
+		{"there was no time for it", "not checked", func(t *term.Table) { writeHealthTable(t, client.ClusterHealth{Nodes: []client.NodeHealth{unasked}}) }},
 	} {
 		var out strings.Builder
 		table := term.NewTable(&out)

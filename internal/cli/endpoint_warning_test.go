@@ -27,7 +27,7 @@ func TestAKubeconfigForAnUnreachableEndpointComesWithAWarning(t *testing.T) {
 		}
 		var said bytes.Buffer
 		(&program{Terminal: term.Terminal{Err: &said}}).warnIfEndpointDown(t.Context(), c, "prod")
-		if warns := strings.Contains(said.String(), "https://203.0.113.10:6443, which does not answer"); warns == answers {
+		if warns := strings.Contains(said.String(), "https://203.0.113.10:6443, which the manager cannot reach"); warns == answers {
 			t.Errorf("the endpoint answers: %v; it says %q", answers, &said)
 		}
 	}

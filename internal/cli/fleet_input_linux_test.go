@@ -35,7 +35,7 @@ func TestWhichFilesAreRead(t *testing.T) {
 		{"a link as the folder", "link", "link/a.yaml link/c.json link/sub/b.yml"},
 		{"a named file may have any name", "f/.sops.yaml f/README.md", "f/.sops.yaml f/README.md"},
 		{"a mounted ConfigMap", "mount", "mount/e.yaml"},
-		{"a link to another folder", "out", "out/more is a symbolic link that leads out of the folder"},
+		{"a link to another folder", "out", "out/more is a symbolic link that points outside the directory"},
 		{"a link to itself", "dangling", "stat dangling/self.yaml: too many levels of symbolic links"},
 		{"only a schema", "f editor", "the folder editor has no *.yaml, *.yml or *.json files"},
 		{"a pipe in a folder", "pipes", "pipes/b.yaml is a pipe, socket or device, not a file"},

@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 // hintSite is a place in the source that suggests one of our commands.
@@ -96,7 +98,7 @@ func exprText(e ast.Expr) (text string, hasLiteral bool) {
 					words[i] = runtimeValue
 				}
 			}
-			return "talos-manager " + strings.Join(words, " "), true
+			return "talos-manager " + fleet.CommandLine(words[0], "", words[1:]...), true
 		}
 		return formatCallText(e)
 	}

@@ -52,7 +52,7 @@ func TestAFileIsReplacedButNoDeviceOrLink(t *testing.T) {
 		t.Errorf("%q is in the file, the link leads to %q, %v", text, target, err)
 	}
 	for _, force := range []bool{false, true} {
-		if err := SavePrivateFile(dir, nil, force); fleet.KindOf(err) != fleet.Invalid || fleet.HintOf(err) != "name a file" {
+		if err := SavePrivateFile(dir, nil, force); fleet.KindOf(err) != fleet.Invalid || fleet.HintOf(err) != "specify a file" {
 			t.Errorf("a directory, force %v: %v", force, err)
 		}
 	}

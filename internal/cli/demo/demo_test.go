@@ -49,7 +49,7 @@ func TestOneCommandMakesAHealthyClusterAndItsFiles(t *testing.T) {
 	if all, err := filepath.Glob(filepath.Join(dir, "data", "logs", "*", "*.zst")); err != nil || len(all) < 7 {
 		t.Errorf("the manager has logs of %d nodes: %v, %v", len(all), all, err)
 	}
-	if strings.Contains(out.String(), "Look at it") {
+	if strings.Contains(out.String(), "Explore:") {
 		t.Errorf("it invites to a manager that has ended:\n%s", out.String())
 	}
 }
@@ -103,7 +103,7 @@ func TestAServiceAnswersWhileEachNodeIsUpgraded(t *testing.T) {
 	tier.Integration(t, tier.Slow)
 	var out bytes.Buffer
 	err := Run(t.Context(), Options{Once: true, Story: "upgrade", Dir: filepath.Join(t.TempDir(), "demo"), Speed: 40 / raceSlowdown, Listen: "127.0.0.1:0", Out: &out, Log: discardLog})
-	if err != nil || !strings.Contains(out.String(), "all 5 nodes run Talos") || !strings.Contains(out.String(), "the service answered all") {
+	if err != nil || !strings.Contains(out.String(), "all 5 nodes run Talos") || !strings.Contains(out.String(), "the service responded to all") {
 		t.Fatalf("%v\n%s", err, out.String())
 	}
 }

@@ -30,9 +30,9 @@ func TestAServerThatAFirewallShutsOutIsRefused(t *testing.T) {
 		p.addresses = []netip.Addr{netip.MustParseAddr("127.0.0.1"), netip.MustParseAddr(server)}
 		checkError(t, server+" in "+manager, new(dataCopy).checkRecords(ctx, s, nil, p), refusal)
 	}
-	check("203.0.113.7", "198.51.100.9", "would shut the manager out")
+	check("203.0.113.7", "198.51.100.9", "would lock the manager out")
 	check("203.0.113.7", "203.0.113.0/24", "")
-	check("10.0.0.7", "10.0.0.0/8", "would shut the manager out")
+	check("10.0.0.7", "10.0.0.0/8", "would lock the manager out")
 	check("10.0.0.7", firewall.WordEverywhere, "")
 
 	update := fleet.Operation{ID: fleet.NewID(), Kind: verb.Firewall.Kind, ClusterID: cluster, CreatedAt: time.Now()}

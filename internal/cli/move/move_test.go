@@ -44,7 +44,7 @@ func TestAnUnfitServerIsRefused(t *testing.T) {
 	}{
 		{"it fits", nil, ""},
 		{"Alpine", facts{"systemd": nil}, "systemd"},
-		{"no tar", facts{"missing": {"tar"}}, "lacks these programs: tar"},
+		{"no tar", facts{"missing": {"tar"}}, "is missing these commands: tar"},
 		{"a unit of the user's", facts{"unit": {"0123"}}, "has its own"},
 		{"a web server", facts{"port": {"0016", "01BB"}}, "port 443 is in use"},
 		{"a full disk", facts{"free-data": {"600000"}}, "614 MB free in /var/lib, and the manager needs 650 MB"},
@@ -106,7 +106,7 @@ func TestFlagsAreComparedWithTheServersSettings(t *testing.T) {
 }
 
 func TestAManagerInAContainerGetsNoSignal(t *testing.T) {
-	checkError(t, "another namespace", terminate(app.Running{PID: os.Getpid(), Namespace: "pid:[1]"}), "stop it yourself")
+	checkError(t, "another namespace", terminate(app.Running{PID: os.Getpid(), Namespace: "pid:[1]"}), "stop it manually")
 }
 
 func TestAnotherArchitectureNeedsTheSameVersion(t *testing.T) {
@@ -137,9 +137,9 @@ func TestNoSettingIsLostSilently(t *testing.T) {
 		{name: "SYNC_EVERY", value: "1h", line: `SYNC_EVERY="1h"`},
 		{name: "NODE_LOGS_LISTEN", value: ":5044", line: `NODE_LOGS_LISTEN=":5044"`},
 		{name: "MIRROR_LOGINS", value: logins, line: `MIRROR_LOGINS="/var/lib/talos-manager/mirror-logins.json"`},
-		{name: "BACKUP_DIR", value: "/home/ada/backups", line: `BACKUP_DIR="/var/lib/talos-manager/backups"`, warning: "/home/ada/backups stay here"},
+		{name: "BACKUP_DIR", value: "/home/ada/backups", line: `BACKUP_DIR="/var/lib/talos-manager/backups"`, warning: "/home/ada/backups are not moved"},
 		{name: "ROBOT_URL", value: "http://127.0.0.1:1", line: `ROBOT_URL="http://127.0.0.1:1"`, warning: "loopback"},
-		{name: "NODE_LOGS_LISTEN", value: "10.0.0.2:5044", warning: "does not move"},
+		{name: "NODE_LOGS_LISTEN", value: "10.0.0.2:5044", warning: "is not moved"},
 		{name: "MIRROR_LISTEN", value: ":5000", refusal: "port 5000 is in use"},
 		{name: "BASIC_AUTH_PASSWORD", value: "caf\xe9", refusal: "not UTF-8"},
 		{name: "OTEL_EXPORTER_OTLP_CERTIFICATE", value: "/home/ada/ca.pem", refusal: "names a file"},
@@ -188,11 +188,11 @@ func TestRecordsThatAreTiedToThisComputerAreFound(t *testing.T) {
 		Patches: []fleet.Patch{{Name: "logs", Text: "endpoint: tcp://10.0.0.2:5044/"}},
 	}}, "ada"))
 	must(nil, s.CreateOperation(ctx, fleet.Operation{ID: install, Kind: "server.install", ServerID: server, CreatedAt: time.Now()}, nil))
-	check(nil, "have not ended: server.install")
+	check(nil, "are still active: server.install")
 
 	must(nil, s.UpdateAndFence(ctx, install, func(fleet.Operation) (workflow.Change, error) { return workflow.Change{State: fleet.Failed}, nil }))
 	check(map[string]string{"NODE_LOGS_LISTEN": ":5044", "HOST": "old.example.com"}, "",
-		"lists its new server as tools", "10.0.0.2:5044 in patch logs", "cluster prod stay here", "stopped on tools", "ask https://old.example.com again after a reset")
+		"lists its new server as tools", "10.0.0.2:5044 in patch logs", "cluster prod stay on the local machine", "did not finish on tools", "request it from https://old.example.com again after a reset")
 
 	must(s.Assign(ctx, server, fleet.Assignment{ClusterID: cluster, Role: fleet.Worker}))
 	check(nil, "would erase the manager")

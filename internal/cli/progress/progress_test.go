@@ -71,7 +71,7 @@ func TestAnOutageAndItsEndAreReportedOnce(t *testing.T) {
 	s.handleEvent("b", "b", line("two"))
 	s.handleEvent("a", "a", line("three"))
 	text := out.String()
-	if strings.Count(text, "connection to the manager lost") != 1 || strings.Count(text, "connected to the manager again") != 1 || strings.Index(text, "again; nothing") > strings.Index(text, "two") {
+	if strings.Count(text, "connection to the manager lost") != 1 || strings.Count(text, "reconnected to the manager") != 1 || strings.Index(text, "manager; nothing") > strings.Index(text, "two") {
 		t.Errorf("it says\n%s", text)
 	}
 }
