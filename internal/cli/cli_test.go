@@ -64,7 +64,7 @@ func TestEveryCommandExplainsItself(t *testing.T) {
 		if c.Short == "" || strings.HasSuffix(c.Short, ".") {
 			t.Errorf("%s: what it does in short: %q", c.CommandPath(), c.Short)
 		}
-		if !strings.Contains(c.Example, c.CommandPath()) {
+		if !isHidden(c) && !strings.Contains(c.Example, c.CommandPath()) { // examples never show former names
 			t.Errorf("%s: no example of it", c.CommandPath())
 		}
 		if c.Args == nil {

@@ -37,7 +37,7 @@ func TestWhichFilesAreRead(t *testing.T) {
 		{"a mounted ConfigMap", "mount", "mount/e.yaml"},
 		{"a link to another folder", "out", "out/more is a symbolic link that points outside the directory"},
 		{"a link to itself", "dangling", "stat dangling/self.yaml: too many levels of symbolic links"},
-		{"only a schema", "f editor", "the folder editor has no *.yaml, *.yml or *.json files"},
+		{"only a schema", "f editor", "directory editor has no *.yaml, *.yml or *.json files"},
 		{"a pipe in a folder", "pipes", "pipes/b.yaml is a pipe, socket or device, not a file"},
 		{"a pipe without a writer", "f pipes/b.yaml", "pipes/b.yaml is empty"},
 		{"a device", "/dev/zero", "/dev/zero is a pipe, socket or device, not a file"},

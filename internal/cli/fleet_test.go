@@ -96,7 +96,7 @@ func TestAPlanOfManyRecordsFitsATerminal(t *testing.T) {
 	for _, want := range []string{
 		"+ Server new-worker-0 (fleet.yaml:1)\n    + privateIP: 10.0.0.0\n", "and 980 more\n    in privateIP; -o yaml",
 		"and 990 more\n    ~ config: a -> b\n", "Machine configs:\nworker-998:", "rule-15,", "rule-29\n", "and 461 more lines", "and 484 more:\n  other changes",
-		"rules match:\n  idle: none\n  all (switched off): db-0, db-1,", "db-9 and 290 more\n",
+		"Matching servers:\n  idle: none\n  all (disabled): db-0, db-1,", "db-9\n    and 290 more\n",
 		"not in use:\n  Server other-worker-0,", "1000 to create, 1001 to change, 30 to remove, 0 unchanged; affects 499 nodes, 1\nwith a reboot",
 	} {
 		if !strings.Contains(text, want) {

@@ -39,3 +39,26 @@ func TestTablesShowLabelsAndScriptsGetReleasedValues(t *testing.T) {
 		}
 	}
 }
+
+func TestSkipAcceptsAStepsNameAndTitle(t *testing.T) {
+	t.Parallel()
+	op := client.Operation{ID: "dcos5k9ksdu8kj2p1td0", State: client.Waiting, Step: "make sure that it stays off"}
+	sent := make(chan string, 1)
+	manager := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasSuffix(r.URL.Path, "/skip") {
+			var skip client.StepSkip
+			_ = json.NewDecoder(r.Body).Decode(&skip)
+			sent <- skip.Step
+		}
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(w).Encode(op)
+	}))
+	defer manager.Close()
+
+	for step, want := range map[string]string{op.Step: op.Step, "verify that it stays off": op.Step, "other": "other"} {
+		stdoutOf(t, "operation", "skip", op.ID, "--step", step, "--url", manager.URL, "--token", "tm_test")
+		if got := <-sent; got != want {
+			t.Errorf("--step %q skips %q, want %q", step, got, want)
+		}
+	}
+}

@@ -40,5 +40,5 @@ func TestAServerThatAFirewallShutsOutIsRefused(t *testing.T) {
 	if err := errors.Join(s.CreateOperation(ctx, update, nil), s.UpdateAndFence(ctx, update.ID, fail)); err != nil {
 		t.Fatal(err)
 	}
-	check("203.0.113.7", firewall.WordEverywhere, "has stopped")
+	check("203.0.113.7", firewall.WordEverywhere, "did not finish")
 }

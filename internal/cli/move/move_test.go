@@ -142,7 +142,7 @@ func TestNoSettingIsLostSilently(t *testing.T) {
 		{name: "NODE_LOGS_LISTEN", value: "10.0.0.2:5044", warning: "is not moved"},
 		{name: "MIRROR_LISTEN", value: ":5000", refusal: "port 5000 is in use"},
 		{name: "BASIC_AUTH_PASSWORD", value: "caf\xe9", refusal: "not UTF-8"},
-		{name: "OTEL_EXPORTER_OTLP_CERTIFICATE", value: "/home/ada/ca.pem", refusal: "names a file"},
+		{name: "OTEL_EXPORTER_OTLP_CERTIFICATE", value: "/home/ada/ca.pem", refusal: "refers to a local file"},
 	} {
 		d := &dataCopy{texts: map[string]string{}, files: map[string]string{}}
 		err := d.addSettings(map[string]string{c.name: c.value, "TLS_CERT": "/home/ada/cert.pem", "TRUSTED_PROXIES": "0.0.0.0/0"}, newPlan())
@@ -220,7 +220,7 @@ func TestARollbackFindsTheDatabaseAfterAnyCrash(t *testing.T) {
 		{why: "before the rename", files: map[string]string{store.FileName: "data"}},
 		{why: "after the rename", files: map[string]string{movedDatabase: "data"}},
 		{why: "with the directory", dir: store.FileName, files: map[string]string{movedDatabase: "data"}},
-		{why: "an earlier release made a new database", files: map[string]string{movedDatabase: "old", store.FileName: "data"}, refusal: "put moved.db back"},
+		{why: "an earlier release made a new database", files: map[string]string{movedDatabase: "old", store.FileName: "data"}, refusal: "rename moved.db to"},
 	} {
 		f := folder(t.TempDir())
 		err := errors.Join(os.MkdirAll(f.path(c.dir), 0o700), f.writeMark(app.MoveMark{State: app.MoveCopying}))

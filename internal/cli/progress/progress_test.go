@@ -35,7 +35,7 @@ func TestTheStatusLineLeavesOtherLinesAlone(t *testing.T) {
 	if got, want := strings.Join(kept, "|"), "12:00:00  db-1  — write the image|12:00:00  db-1  warn: slow|12:00:00  db-1  succeeded after 3m|"; got != want {
 		t.Errorf("got  %q\nwant %q", got, want)
 	}
-	if !strings.Contains(out.String(), "1 of 1 under way: db-1 write the image 25%") {
+	if !strings.Contains(out.String(), "1 of 1 in progress: db-1 write the image 25%") {
 		t.Errorf("no changing line: %q", out.String())
 	}
 }

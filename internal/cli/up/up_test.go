@@ -118,9 +118,9 @@ func TestUpShowsPhasesAndLongWaits(t *testing.T) {
 	}{
 		{0, 0, client.Running, "check the records", "", ""},
 		{0, 0, client.Running, "boot the rescue system", "", "restarting into the rescue system"},
-		{0, 40, client.Waiting, "boot the rescue system", "the budget", "waits for the budget"},
+		{0, 40, client.Waiting, "boot the rescue system", "the budget", "waiting for the budget"},
 		{41, 41, client.Waiting, "reach the rescue system", "SSH", ""},
-		{44, 44, client.Waiting, "reach the rescue system", "SSH", "waits for SSH"},
+		{44, 44, client.Waiting, "reach the rescue system", "SSH", "waiting for SSH"},
 		{50, 50, client.Waiting, "reach the rescue system", "SSH", ""},
 		{51, 0, client.Asking, "choose the disk", "", ""},
 		{90, 0, client.Running, "release the disk", "", "writing Talos"},
