@@ -105,7 +105,7 @@ func (p *program) streamBackup(ctx context.Context, s app.Settings) error {
 }
 
 func writeBackupSummary(t *term.Table, b app.Backup, command string) {
-	what := map[string]string{"create": "written", "check": "whole", "restore": "restored"}[command]
+	what := map[string]string{"create": "written", "check": "intact", "restore": "restored"}[command]
 	t.Field(filepath.Base(b.File), what)
 	t.Field("clusters", fmt.Sprint(b.Clusters))
 	t.Field("servers", fmt.Sprint(b.Servers))

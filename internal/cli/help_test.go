@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"cmp"
 	"os"
 	"regexp"
 	"slices"
@@ -90,7 +91,7 @@ func TestUsualWordsWorkAndAreListedAndCompleted(t *testing.T) {
 		if c, rest, err := (&program{}).root().Find(words); err != nil || len(rest) > 0 || c.CommandPath() != "talos-manager "+own {
 			t.Errorf("%s is %s, %v", usual, c.CommandPath(), err)
 		}
-		if help := stdoutOf(t, slices.Concat(parent, []string{"--help"})...); !strings.Contains(help, word+")") {
+		if help := stdoutOf(t, "help", cmp.Or(strings.Join(parent, " "), "all")); !strings.Contains(help, word+")") {
 			t.Errorf("%s is not listed:\n%s", usual, help)
 		}
 		if completions := stdoutOf(t, slices.Concat([]string{"__complete"}, parent, []string{word[:2]})...); !strings.Contains(completions, word+"\t") {

@@ -66,7 +66,7 @@ func findHintSites(t *testing.T, root *cobra.Command) (all []hintSite) {
 }
 
 // commandPattern matches one of our commands in a text.
-var commandPattern = regexp.MustCompile("talos-manager ([a-z][a-z-]*) ([a-z][a-z-]*|" + runtimeValue + ")")
+var commandPattern = regexp.MustCompile("talos-manager ([a-z][a-z-]*) ([a-z][a-z0-9-]*|" + runtimeValue + ")")
 
 func containsCommand(root *cobra.Command, text string) bool {
 	for _, m := range commandPattern.FindAllStringSubmatch(text, -1) {

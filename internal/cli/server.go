@@ -37,7 +37,8 @@ func (p *program) serverList() *cobra.Command {
 			list := func(ctx context.Context) (client.List[client.Server], error) { return selector.listServers(ctx, c, f) }
 			l, v, err := listOrGet(ctx, p, names, list, c.Server)
 			if e, ok := errors.AsType[*client.Error](err); ok && e.Kind == client.Invalid && len(f.States) > 0 {
-				e.Hint += "\nTo filter by the STATE column, use --condition: " + strings.Join(conditionCodes, ", ")
+				e.Hint = strings.TrimSpace(hintOf(e) + "\nto filter by the STATE column, use --condition: " +
+					strings.Join(conditionCodes, ", "))
 			}
 			if err != nil {
 				return err
