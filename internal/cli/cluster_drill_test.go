@@ -187,13 +187,13 @@ func TestADrillSaysWhatStopsIt(t *testing.T) {
 	}
 	says("no backup", 4, "", []string{"has no backup yet", "cluster backup create prod"})
 	d.addBackup(t, "good.tar.age", data, config)
-	says("no registry", 8, fleet.DrillNotStarted, []string{"good.tar.age is intact", "not started: 127.0.0.1:1/etcd:v3.6.8 cannot be fetched", "check that this machine can reach the registry"})
+	says("no registry", 8, fleet.DrillNotStarted, []string{"good.tar.age is intact", "not started: cannot pull 127.0.0.1:1/etcd:v3.6.8", "check that this machine can reach the registry"})
 	says("another key", 6, "", []string{"this key cannot decrypt the backup"}, "--identity", other)
 	says("no key", 3, "", []string{"pass the key file from age-keygen"}, "--identity", "nowhere.key")
 	says("a folder that cannot be", 1, "", []string{"not a directory"}, "--cache-dir", filepath.Join(other, "x"))
 
 	d.addBackup(t, "foreign.tar.age", foreign, config)
-	says("a snapshot of another cluster", 3, fleet.DrillFailed, []string{"of another cluster", "cluster backup create prod"})
+	says("a snapshot of another cluster", 3, fleet.DrillFailed, []string{"belong to different clusters", "cluster backup create prod"})
 	if err := os.Truncate(filepath.Join(d.dir, "good.tar.age"), 1000); err != nil {
 		t.Fatal(err)
 	}
@@ -201,7 +201,7 @@ func TestADrillSaysWhatStopsIt(t *testing.T) {
 	if err := os.Remove(filepath.Join(d.dir, "good.tar.age")); err != nil {
 		t.Fatal(err)
 	}
-	says("a backup that somebody deleted", 4, fleet.DrillFailed, []string{"good.tar.age is not in", "use another backup"}, "--backup", "good.tar.age")
+	says("a backup that somebody deleted", 4, fleet.DrillFailed, []string{"good.tar.age is no longer in", "use another backup"}, "--backup", "good.tar.age")
 }
 
 // A manager that was rebuilt from files has the backup plan, but no records of the backups.

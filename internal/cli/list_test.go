@@ -27,13 +27,16 @@ func TestEveryListAndShowHasTheHabitsOfKubectl(t *testing.T) {
 
 	for _, c := range allCommands(root) {
 		path := c.CommandPath()
-		if strings.HasPrefix(c.Short, "List ") && c.Name() != "get" && (c.Flags().ShorthandLookup("w") == nil || c.Flags().Lookup("no-headers") == nil) {
+		lists := strings.HasPrefix(c.Short, "List ") && c.Name() != "get" && !c.HasSubCommands()
+		if lists && (c.Flags().ShorthandLookup("w") == nil || c.Flags().Lookup("no-headers") == nil) {
 			t.Errorf("%s lacks the flags of lists: add it to otherLists", path)
 		}
-		if c.Name() == "list" && c.HasAlias("get") == (path == "talos-manager cluster backup list") {
+		getIsTaken := path == "talos-manager cluster backup list" || path == "talos-manager patch list" // as released
+		if c.Name() == "list" && c.HasAlias("get") == getIsTaken {
 			t.Errorf("%s has the aliases %v", path, c.Aliases)
 		}
-		if c.Name() == "show" && (!c.HasAlias("describe") || c.Use != "show" && c.ValidateArgs([]string{"a", "b", "c"}) != nil) {
+		takesNames := c.Use != "show" && c.Use != "show CLUSTER [POOL]"
+		if c.Name() == "show" && (!c.HasAlias("describe") || takesNames && c.ValidateArgs([]string{"a", "b", "c"}) != nil) {
 			t.Errorf("%s is not describe, or takes only one name", path)
 		}
 
