@@ -108,23 +108,23 @@ func TestNothingIsWipedBeforeASecondPersonSaysYes(t *testing.T) {
 		l.StartManager(t)
 		anna, ben := requireApproval(t, l.Lab)
 		op := startReset(anna, t, l, `{"yes": true, "volumes": "EPHEMERAL"}`)
-		if want := "anna needs a second person's yes for the reset of worker-1 (--volumes=EPHEMERAL)."; op.Question.Title != want {
+		if want := "anna needs approval for the reset of worker-1 (--volumes=EPHEMERAL)."; op.Question.Title != want {
 			t.Errorf("it asks %q", op.Question.Text)
 		}
 
 		token := *rights.CallerOf(anna)
 		token.Token = "ci"
-		wantRefusal(t, "her token", l.Ops.Approve(rights.WithCaller(anna, &token), "ci", op.ID, "worker-1"), fleet.Refused, "the same person")
+		wantRefusal(t, "her token", l.Ops.Approve(rights.WithCaller(anna, &token), "ci", op.ID, "worker-1"), fleet.Refused, "your own request")
 		handed := *rights.CallerOf(ben)
 		handed.Token, handed.ForPrograms = "ci", true
-		wantRefusal(t, "a token that she gave to him", l.Ops.Approve(rights.WithCaller(ben, &handed), "ci", op.ID, "worker-1"), fleet.Refused, "has to come from a person")
+		wantRefusal(t, "a token that she gave to him", l.Ops.Approve(rights.WithCaller(ben, &handed), "ci", op.ID, "worker-1"), fleet.Refused, "only a user can approve")
 		all, err := l.Ops.ApproveAll(anna, "anna", []string{op.ID}, "worker-1")
-		wantRefusal(t, "in bulk", errors.Join(err, all[0].Err), fleet.Refused, "the same person")
+		wantRefusal(t, "in bulk", errors.Join(err, all[0].Err), fleet.Refused, "your own request")
 		wantRefusal(t, "a skip", l.Ops.SkipStep(anna, "anna", op.ID, op.Step), fleet.Refused, "cannot be skipped")
 		wantRefusal(t, "a reader", l.Ops.Approve(as(t, l.Lab, "rita", rights.Reader), "rita", op.ID, "worker-1"), fleet.Forbidden, "administrator")
 		wantRefusal(t, "an operator", l.Ops.Approve(as(t, l.Lab, "otto", rights.Operator), "otto", op.ID, "worker-1"), fleet.Forbidden, "administrator")
 		wantRefusal(t, "another name", l.Ops.Approve(ben, "ben", op.ID, "worker-2"), fleet.Invalid, "not an accepted answer")
-		wantRefusal(t, "alone for another", l.Ops.ContinueAlone(ben, "ben", op.ID, "why not"), fleet.Refused, "you are the second person")
+		wantRefusal(t, "alone for another", l.Ops.ContinueAlone(ben, "ben", op.ID, "why not"), fleet.Refused, "you can approve it without an override")
 
 		check(t, l.Ops.Engine.Answer(t.Context(), op.ID, "worker-1", "admin")) // as a replica of the release before does
 		waitForApproval(t, l.Lab, op.ID)
@@ -134,7 +134,7 @@ func TestNothingIsWipedBeforeASecondPersonSaysYes(t *testing.T) {
 		l.Wait(t, op.ID, time.Minute)
 		check(t, l.Ops.Retry(ben, "ben", op.ID))
 		waitForApproval(t, l.Lab, op.ID)
-		wantRefusal(t, "after his retry", l.Ops.Approve(ben, "ben", op.ID, "worker-1"), fleet.Refused, "the same person")
+		wantRefusal(t, "after his retry", l.Ops.Approve(ben, "ben", op.ID, "worker-1"), fleet.Refused, "your own request")
 
 		l.StartManager(t) // killed while it waits
 		l.Sleep(10 * time.Minute)
@@ -171,13 +171,13 @@ func TestAYesCountsOnlyForWhatWasShownAndNotForEver(t *testing.T) {
 		check(t, l.Ops.Approve(ben, "ben", op.ID, "worker-1"))
 		l.ClockOffset.Store(0)
 		l.StartManager(t)
-		l.WantLog(t, waitForApproval(t, l.Lab, op.ID), "the approval is older than 1 h")
+		l.WantLog(t, waitForApproval(t, l.Lab, op.ID), "the approval expired after 1 h")
 
 		l.Mu.Lock()
 		l.Pods = append(l.Pods, &operationtest.SmallPod{Name: "database", Node: "worker-1"})
 		l.Mu.Unlock()
 		check(t, l.Ops.Approve(ben, "ben", op.ID, "worker-1"))
-		l.WantLog(t, waitForApproval(t, l.Lab, op.ID), "what was approved has changed")
+		l.WantLog(t, waitForApproval(t, l.Lab, op.ID), "the approved plan has changed")
 		wantWipes(t, l, 0)
 
 		// A cancel takes the yes back.
@@ -256,7 +256,7 @@ func TestAnInstallAsksASecondPersonOnlyForData(t *testing.T) {
 		check(t, l.Ops.Cancel(anna, "anna", op.ID))
 		l.Wait(t, op.ID, time.Minute)
 		preview, err := l.InstallOps.DryRunInstall(anna, "worker-1", install.Options{Wipe: true})
-		if err != nil || len(preview.Warnings) == 0 || !strings.Contains(preview.Warnings[0].Text, "second person's yes") {
+		if err != nil || len(preview.Warnings) == 0 || !strings.Contains(preview.Warnings[0].Text, "requires approval") {
 			t.Errorf("the dry run warns of %v, %v", preview.Warnings, err)
 		}
 		check(t, l.Ops.Retry(anna, "anna", op.ID))
@@ -298,7 +298,7 @@ func TestChangesThatAreNoOperationsNeedAYes(t *testing.T) {
 				return err
 			}},
 			{"deleting cluster empty", func(ctx context.Context) error { return l.Manager.DeleteCluster(ctx, "anna", "empty") }},
-			{"switching off the approvals", switchOff},
+			{"disabling approvals", switchOff},
 		} {
 			wantRefusal(t, c.what, c.do(anna), fleet.Refused, c.what)
 			request := waitForRequest(t, l.Lab)
@@ -313,12 +313,12 @@ func TestChangesThatAreNoOperationsNeedAYes(t *testing.T) {
 
 		// A yes is for one person, once, and for an hour.
 		check(t, l.Ops.RequireApproval(anna, "anna", l.Cluster, true))
-		wantRefusal(t, "a used yes", switchOff(anna), fleet.Refused, "second person")
+		wantRefusal(t, "a used yes", switchOff(anna), fleet.Refused, "needs approval")
 		check(t, l.Ops.Approve(ben, "ben", waitForRequest(t, l.Lab).ID, "prod"))
-		wantRefusal(t, "the yes of another", switchOff(ben), fleet.Refused, "second person")
+		wantRefusal(t, "the yes of another", switchOff(ben), fleet.Refused, "needs approval")
 		check(t, l.Ops.Cancel(ben, "ben", waitForRequest(t, l.Lab).ID))
 		l.ClockOffset.Store(int64(time.Hour))
-		wantRefusal(t, "an old yes", switchOff(anna), fleet.Refused, "second person")
+		wantRefusal(t, "an old yes", switchOff(anna), fleet.Refused, "needs approval")
 	})
 }
 
@@ -346,7 +346,7 @@ func TestGoingOnAloneTellsEverybody(t *testing.T) {
 		}
 
 		op := startReset(anna, t, l, `{"volumes": "EPHEMERAL"}`)
-		wantTold("anna needs a second person's yes for the reset of worker-1", 1)
+		wantTold("anna needs approval for the reset of worker-1", 1)
 		for _, reason := range []string{"", " \n\t", "…", strings.Repeat("x", 501)} {
 			wantRefusal(t, "a bad reason", l.Ops.ContinueAlone(anna, "anna", op.ID, reason), fleet.Invalid, "reason")
 		}
@@ -354,9 +354,9 @@ func TestGoingOnAloneTellsEverybody(t *testing.T) {
 		l.WaitSuccess(t, op.ID)
 		wantWipes(t, l, 1)
 
-		const news = "anna went on alone with the reset of worker-1 (--volumes=EPHEMERAL): “the disk is full, Ben sleeps”"
+		const news = "anna used a break-glass override for the reset of worker-1 (--volumes=EPHEMERAL): “the disk is full, Ben sleeps”"
 		wantTold(news, 1) // from the records alone, as after a kill
-		if marks := auditMarks(t, l.Lab); marks != "anna operation.alone: alone: the disk is full, Ben sleeps\n" {
+		if marks := auditMarks(t, l.Lab); marks != "anna operation.alone: break-glass: the disk is full, Ben sleeps\n" {
 			t.Errorf("the audit log marks:\n%s", marks)
 		}
 

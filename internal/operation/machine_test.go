@@ -91,9 +91,9 @@ func TestANodeWithoutASerialNumberIsIdentifiedByItsUUID(t *testing.T) {
 		}
 		renamed := newBoard
 		renamed.Assignment.Hostname = "another"
-		operationtest.WantError(t, "another UUID and name", write(renamed), "another node answers", "nothing was changed")
+		operationtest.WantError(t, "another UUID and name", write(renamed), "a different node responds", "nothing was changed")
 		sameName := newBoard
 		sameName.ID = l.Server(t, "successor").ID
-		operationtest.WantError(t, "the node of another server, with the same name", write(sameName), "another node answers", "nothing was changed")
+		operationtest.WantError(t, "the node of another server, with the same name", write(sameName), "a different node responds", "nothing was changed")
 	})
 }

@@ -63,7 +63,7 @@ func TestSwitchingARuleDoesWhatItsPreviewSays(t *testing.T) {
 		rule.Off = false
 		l.SetState(t, "db-1", fleet.Known)
 		l.Machine(t, "control-plane-1").CutPower()
-		wantPreview(rule, "[db-2: changes unknown; Kubernetes does not answer, or lacks the node", "db-1: no change until installed or taken over]",
+		wantPreview(rule, "[db-2: changes unknown; Kubernetes is unreachable or lacks the node", "db-1: no change until installed or adopted]",
 			"a NoExecute taint evicts the pods that do not tolerate it from db-2")
 	})
 }

@@ -233,10 +233,10 @@ func TestAServerThatRunsAlreadyIsTakenOver(t *testing.T) {
 			kind        fleet.Kind
 			text        string
 		}{
-			{"it belongs to no cluster", "worker-1", nil, fleet.Invalid, "no cluster"},
+			{"it belongs to no cluster", "worker-1", nil, fleet.Invalid, "not assigned to a cluster"},
 			{"it runs as something else", "worker-1", &client.AssignmentChange{Cluster: &known.Name, Role: new(client.ControlPlane)}, fleet.Refused, "runs as worker"},
 			{"it runs under another name", "worker-1", &client.AssignmentChange{Role: new(client.Worker), Hostname: &c.Name}, fleet.Refused, "runs as node worker-1"},
-			{"it runs no Talos", "spare-1", nil, fleet.Unavailable, "does not answer with the certificates"},
+			{"it runs no Talos", "spare-1", nil, fleet.Unavailable, "is unreachable with the certificates"},
 			{"it is as its assignment says", "worker-1", &client.AssignmentChange{Hostname: new(string)}, "", ""},
 			{"so is the control plane", "control-plane-1", &client.AssignmentChange{Cluster: &known.Name}, "", ""},
 			{"it was taken over before", "control-plane-1", nil, fleet.Conflict, "already"},

@@ -244,7 +244,7 @@ func TestATalosconfigOfAnotherClusterIsReported(t *testing.T) {
 			t.Fatal(err)
 		}
 		text := strings.Replace(string(files.Talosconfig), "endpoints: []", "endpoints: ["+h.address(0)+", "+h.address(1)+"]", 1)
-		if _, err := h.adopt(t, adopt.ClusterOptions{Talosconfig: text}); fleet.KindOf(err) != fleet.Refused || !strings.Contains(err.Error(), "is of another cluster") || !strings.Contains(fleet.HintOf(err), "--talos-context") {
+		if _, err := h.adopt(t, adopt.ClusterOptions{Talosconfig: text}); fleet.KindOf(err) != fleet.Refused || !strings.Contains(err.Error(), "belongs to another cluster") || !strings.Contains(fleet.HintOf(err), "--talos-context") {
 			t.Errorf("%v; %s", err, fleet.HintOf(err))
 		}
 		h.wantNoRecords(t)
@@ -280,7 +280,7 @@ func TestAClusterWithMixedSecretsOrAStagedConfigIsNotAdopted(t *testing.T) {
 		// Omitted nodes are reported in advance.
 		h.machines[3].CutPower()
 		o.Confirmed = false
-		if _, err := h.adopt(t, o); fleet.KindOf(err) != fleet.Refused || !strings.Contains(err.Error(), "does not answer") {
+		if _, err := h.adopt(t, o); fleet.KindOf(err) != fleet.Refused || !strings.Contains(err.Error(), "is unreachable") {
 			t.Errorf("with a node that is off: %v", err)
 		}
 		h.wantNoRecords(t)
@@ -302,7 +302,7 @@ func TestAClusterIsTakenOverByTheConfigOfAControlPlane(t *testing.T) {
 		h.ClockOffset.Store(int64(2 * 365 * 24 * time.Hour))
 		h.Manager.Now = h.Now
 		_, err := h.adopt(t, adopt.ClusterOptions{Talosconfig: string(h.talosconfig())})
-		if fleet.KindOf(err) != fleet.Refused || !strings.Contains(err.Error(), "ended on") || !strings.Contains(fleet.HintOf(err), "--secrets @controlplane.yaml") {
+		if fleet.KindOf(err) != fleet.Refused || !strings.Contains(err.Error(), "expired on") || !strings.Contains(fleet.HintOf(err), "--secrets @controlplane.yaml") {
 			t.Errorf("an old certificate: %v; %s", err, fleet.HintOf(err))
 		}
 		h.ClockOffset.Store(0)

@@ -49,14 +49,14 @@ func TestAClusterIsBackedUp(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		wantWarning(t, l, c, "there is no backup of it yet")
+		wantWarning(t, l, c, "it has no backup yet")
 
 		op, err := back(operationtest.CrashActor)
 		if err != nil {
 			t.Fatal(err)
 		}
 		_, err = back("test")
-		operationtest.WantError(t, "a second one at once", err, "a backup of cluster prod is being made", "operation logs "+op.ID)
+		operationtest.WantError(t, "a second one at once", err, "a backup of cluster prod is in progress", "operation logs "+op.ID)
 		l.WaitSuccessAfterCrashes(t, op.ID)
 		for i := range 3 { // due by the plan
 			l.ClockOffset.Add(int64(7 * time.Hour))
@@ -135,7 +135,7 @@ func checkRecoverFromBackup(t *testing.T, l *operationtest.Lab, snapshotData []b
 		t.Fatalf("%v; %s", err, fleet.HintOf(err))
 	}
 	op := l.StartAs(t, operationtest.CrashActor, verb.Recover, "prod", `{"yes": true, "lost": "control-plane-2", "snapshot": "`+stored.ID+`"}`)
-	started := fmt.Sprintf("etcd starts on control-plane-1 from revision %d, as etcd.db had it", stored.Revision)
+	started := fmt.Sprintf("starting etcd on control-plane-1 at revision %d, taken from etcd.db", stored.Revision)
 	l.WantLog(t, l.WaitSuccessAfterCrashes(t, op.ID), started)
 	l.WantMembers(t, "control-plane-1")
 
@@ -144,7 +144,7 @@ func checkRecoverFromBackup(t *testing.T, l *operationtest.Lab, snapshotData []b
 		return l.Ops.Start(t.Context(), operationtest.CrashActor, verb.Recover.Kind, "prod", []byte(`{"yes": true, "lost": "control-plane-2", "snapshot": "`+stored.ID+`"`+options+`}`))
 	}
 	_, err = again("")
-	operationtest.WantError(t, "an etcd that is well", err, "has its quorum", "--roll-back")
+	operationtest.WantError(t, "an etcd that is well", err, "has quorum", "--roll-back")
 	if op, err = again(`, "rollBack": true`); err != nil {
 		t.Fatalf("%v; %s", err, fleet.HintOf(err))
 	}
@@ -164,7 +164,7 @@ func checkDrills(t *testing.T, l *operationtest.Lab, c fleet.Cluster, b fleet.Ba
 	}
 	old := c
 	old.BootstrappedAt = c.BootstrappedAt.Add(-100 * 24 * time.Hour)
-	wantWarning(t, l, old, "no restore test has ever shown whether a backup brings it back")
+	wantWarning(t, l, old, "its backups have never passed a restore test")
 	note(fleet.DrillFailed, "its keys do not fit")
 	note(fleet.DrillNotStarted, "there is no registry")
 	wantWarning(t, l, c, "has failed: its keys do not fit")
@@ -202,8 +202,8 @@ func TestAFullTempDirIsNotBlamedOnEtcd(t *testing.T) {
 			t.Fatal(err)
 		}
 		op = l.Wait(t, op.ID, 15*time.Minute)
-		full := strings.Contains(op.Error, "the folder "+small+" of the manager is full") && strings.Contains(op.Hint, "make room there")
-		if !full || l.LogContains(t, op.ID, "returns no etcd snapshot") {
+		full := strings.Contains(op.Error, "the manager's directory "+small+" is full") && strings.Contains(op.Hint, "free up space")
+		if !full || l.LogContains(t, op.ID, "returned no etcd snapshot") {
 			l.LogOperation(t, op)
 			t.Errorf("it says %s; %s", op.Error, op.Hint)
 		}

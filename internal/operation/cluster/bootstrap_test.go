@@ -213,7 +213,7 @@ func TestAnImportedClusterAsksBeforeItStartsEmpty(t *testing.T) {
 		l.StartInstall(t, "control-plane-1")
 
 		op := l.Wait(t, l.LastBootstrap(t, c).ID, time.Minute)
-		if op.State != fleet.Asking || l.LogContains(t, op.ID, "bootstraps etcd") {
+		if op.State != fleet.Asking || l.LogContains(t, op.ID, "bootstrapping etcd") {
 			t.Fatalf("the bootstrap is %s", op.State)
 		}
 		approveWithName(t, l, op.ID, c.Name)

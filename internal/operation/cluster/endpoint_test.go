@@ -80,10 +80,10 @@ func TestAWrongEndpointIsReportedAndChanged(t *testing.T) {
 		if got := l.WaitSuccess(t, op.ID).Outcome; got != "Endpoint changed, some nodes skipped" {
 			t.Errorf("outcome %q", got)
 		}
-		if lines, err := l.Store.OperationLog(t.Context(), op.ID, 0, 0); strings.Count(fmt.Sprint(lines), "workers have it") != 1 {
+		if lines, err := l.Store.OperationLog(t.Context(), op.ID, 0, 0); strings.Count(fmt.Sprint(lines), "workers have the new endpoint") != 1 {
 			t.Errorf("want one line about the workers: %v, %v", lines, err)
 		}
-		if !l.LogContains(t, op.ID, "control-plane-2 did not answer and have the old endpoint") {
+		if !l.LogContains(t, op.ID, "still using the old endpoint: control-plane-2.") {
 			t.Error("nobody says who has the old endpoint")
 		}
 		for _, name := range []string{"control-plane-1", "worker-1"} {
@@ -123,7 +123,7 @@ func TestAnEndpointChangeOnOlderTalosNeedsConsentToInvalidateTokens(t *testing.T
 			t.Fatal(err)
 		}
 		op = l.Wait(t, op.ID, 60*time.Second) // nothing answers there yet
-		if op.State != fleet.Failed || op.Step != "wait for the endpoint" || !strings.Contains(op.Hint, "lead to port 6443") {
+		if op.State != fleet.Failed || op.Step != "wait for the endpoint" || !strings.Contains(op.Hint, "forward to port 6443") {
 			t.Errorf("it is %s at %q: %s; %s", op.State, op.Step, op.Error, op.Hint)
 		}
 		if got := nodeEndpoint(t, l, c, "control-plane-1"); got != options.Endpoint {

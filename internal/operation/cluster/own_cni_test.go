@@ -62,7 +62,7 @@ func wantOnlyCause(t *testing.T, l *operationtest.Lab, kind condition.Kind, awai
 		}
 		l.KubeNodeAfterReconcile(t, "control-plane-1")
 		causes, err := manage.LoadCauses(t.Context(), l.Store, l.ClusterRecord(t).ID)
-		if len(causes) != 1 || causes[0].Kind != kind || causes[0].Headline() != "prod cannot start ordinary pods" {
+		if len(causes) != 1 || causes[0].Kind != kind || causes[0].Headline() != "prod cannot schedule workloads" {
 			return fmt.Errorf("causes %+v: %v", causes, err)
 		}
 		return nil

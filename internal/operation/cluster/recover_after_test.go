@@ -104,7 +104,7 @@ func TestTheHealthHintReregistersANodeMissingFromTheSnapshot(t *testing.T) {
 
 		look, err := health.Inspect(t.Context(), l.Ops, "prod")
 		if err != nil || !slices.ContainsFunc(look.Faults(), func(x fleet.Fault) bool {
-			return strings.Contains(x.Hint.Text, "service restart worker-1 kubelet. If that does not help, ask the node: talosctl")
+			return strings.Contains(x.Hint.Text, "service restart worker-1 kubelet. If that does not help, check the node: talosctl")
 		}) {
 			t.Fatalf("health says %+v, %v", look.Faults(), err)
 		}

@@ -20,11 +20,11 @@ import (
 
 func TestARecoveryDeletesNothingOnceControlPlanesAreBack(t *testing.T) {
 	t.Parallel()
-	const well = "has its quorum: there is nothing to recover"
+	const well = "has quorum: there is nothing to recover"
 	for _, c := range []struct{ lost, back, text, hint string }{
 		{"control-plane-2,control-plane-3", "control-plane-2,control-plane-3", well, "etcd status prod"},
 		{"control-plane-2,control-plane-3", "control-plane-3", well, "etcd status prod"},
-		{"control-plane-2,control-plane-3,spare-1", "control-plane-3", "control-plane-3 was declared lost, and answers again", "cluster recover prod --lost=control-plane-2,spare-1"},
+		{"control-plane-2,control-plane-3,spare-1", "control-plane-3", "control-plane-3 was declared lost but is reachable again", "cluster recover prod --lost=control-plane-2,spare-1"},
 	} {
 		t.Run(c.back+" of "+c.lost, func(t *testing.T) {
 			t.Parallel()
@@ -104,6 +104,6 @@ func TestARecoveryIsRefusedWithoutAControlPlane(t *testing.T) {
 
 		l.Machine(t, "control-plane-1").CutPower()
 		_, err = l.Ops.Start(t.Context(), "test", verb.Recover.Kind, "prod", []byte(`{"yes": true, "lost": "control-plane-1", "snapshot": "`+snapshot.ID+`"}`))
-		operationtest.WantError(t, "the only one is lost", err, "no control plane of cluster prod answers", "All control planes are lost")
+		operationtest.WantError(t, "the only one is lost", err, "cluster prod has no reachable control plane", "All control planes are lost")
 	})
 }

@@ -36,7 +36,7 @@ func TestARetryFinishesARecoveryThatWasDoneByHand(t *testing.T) {
 		last := l.Node("control-plane-1")
 		last.SetRefuseResets(true)
 		op := order(verb.Recover.Kind, "prod", `{"yes": true, "lost": "control-plane-2"}`) // the node that left need not be named
-		if op.State != fleet.Failed || l.LogContains(t, op.ID, "was told to delete") || !l.LogContains(t, op.ID, "control-plane-1 did not accept the order") {
+		if op.State != fleet.Failed || l.LogContains(t, op.ID, "to delete its etcd data and reboot") || !l.LogContains(t, op.ID, "control-plane-1 rejected the request") {
 			l.LogOperation(t, op)
 			t.Fatalf("the recovery is %s", op.State)
 		}
@@ -57,7 +57,7 @@ func TestARetryFinishesARecoveryThatWasDoneByHand(t *testing.T) {
 		if err := l.Ops.Retry(t.Context(), "test", op.ID); err != nil {
 			t.Fatal(err)
 		}
-		l.WantLog(t, l.WaitSuccess(t, op.ID), "only the last steps are done", "programs in other namespaces", "node control-plane-1 is Ready", "control-plane-2 is lost")
+		l.WantLog(t, l.WaitSuccess(t, op.ID), "only the final steps run", "workloads in other namespaces", "node control-plane-1 is Ready", "control-plane-2 is lost")
 		l.WantOutcome(t, op.ID, "Recovered, kube-system not restarted") // the small lab serves no workloads
 		if last.Machine.BootCount() != boots {
 			t.Error("the etcd that was recovered by hand was deleted again")

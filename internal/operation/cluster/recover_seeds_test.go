@@ -134,7 +134,7 @@ func (sc *lostScenario) restorePower(t *testing.T, name string) {
 		t.Fatal(err)
 	}
 	all := report.Faults()
-	if len(all) == 0 || !strings.Contains(all[0].Reason, "was given up as lost, and runs again") || !strings.HasSuffix(all[0].Hint.Remedies[0].Command, " off") {
+	if len(all) == 0 || !strings.Contains(all[0].Reason, "was declared lost but is running again") || !strings.Contains(all[0].Hint.Remedies[0].Command, " server poweroff ") {
 		sc.RecordViolation("%s runs again, and the look says %q", name, all)
 	}
 	busy, err := sc.Store.Operations(t.Context(), store.OperationFilter{ServerID: sc.ServerID(t, name), Active: true})

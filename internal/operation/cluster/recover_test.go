@@ -47,7 +47,7 @@ func TestAClusterWithoutAQuorumIsRecoveredFromItsSurvivors(t *testing.T) {
 			return l.Ops.Start(t.Context(), operationtest.CrashActor, verb.Recover.Kind, "prod", []byte(options))
 		}
 		_, err := order(`{"yes": true}`)
-		operationtest.WantError(t, "an etcd that is well", err, "has its quorum", "etcd status prod")
+		operationtest.WantError(t, "an etcd that is well", err, "has quorum", "etcd status prod")
 		checkBadSnapshotsAreRefused(t, l)
 
 		l.Machine(t, "control-plane-1").CutPower()
@@ -68,8 +68,8 @@ func TestAClusterWithoutAQuorumIsRecoveredFromItsSurvivors(t *testing.T) {
 			t.Fatalf("%v; %s", err, fleet.HintOf(err))
 		}
 		approveWithName(t, l, op.ID, "control-plane-4") // its data would be deleted
-		l.WantLog(t, l.WaitSuccessAfterCrashes(t, op.ID), "the data of etcd on control-plane-4 is given up", "is kept as", "etcd starts on control-plane-", "control-plane-4 still has its etcd data: the order is repeated",
-			"server replace control-plane-1 --with=NAME --lost", "server leave control-plane-3 --lost", "the pods of kube-system restart", "programs in other namespaces")
+		l.WantLog(t, l.WaitSuccessAfterCrashes(t, op.ID), "discarding the etcd data on control-plane-4", "saved the snapshot from", "starting etcd on control-plane-", "control-plane-4 still has its etcd data: repeating the request",
+			"server replace control-plane-1 --with=NAME --lost", "server leave control-plane-3 --lost", "restarting the kube-system pods", "workloads in other namespaces")
 		l.WantMembers(t, "control-plane-2", "control-plane-4")
 		k, err := l.Ops.Kubernetes(t.Context(), c.ID)
 		if err != nil {
@@ -126,7 +126,7 @@ func checkBadSnapshotsAreRefused(t *testing.T, l *operationtest.Lab) {
 	var own bytes.Buffer
 	l.WithNode(t, "control-plane-1", func(n *talos.Node) error { return n.WriteEtcdSnapshot(t.Context(), &own) })
 	_, err = l.ClusterOps.ImportSnapshot(t.Context(), "test", "prod", "own.db", bytes.NewReader(own.Bytes()[:own.Len()-1000]))
-	operationtest.WantError(t, "a snapshot that was cut short", err, "cut short", "etcd snapshot")
+	operationtest.WantError(t, "a snapshot that was cut short", err, "truncated", "etcd snapshot")
 	if stored, err := l.Store.EtcdSnapshots(t.Context(), l.Server(t, "control-plane-1").Assignment.ClusterID); err != nil || len(stored) > 0 {
 		t.Errorf("kept are %+v, %v", stored, err)
 	}
@@ -147,7 +147,7 @@ func checkRecoverFromStoredSnapshot(t *testing.T, l *operationtest.Lab, order fu
 		time.Sleep(time.Second)
 		_, err = order(lost + "}")
 	}
-	operationtest.WantError(t, "nothing that is left", err, "no control plane of cluster prod that answers has etcd data", "cluster recover prod --lost=control-plane-1,control-plane-3 --snapshot=")
+	operationtest.WantError(t, "nothing that is left", err, "no reachable control plane of cluster prod has etcd data", "cluster recover prod --lost=control-plane-1,control-plane-3 --snapshot=")
 
 	_, id, _ := strings.Cut(fleet.HintOf(err), "--snapshot=")
 	op, err := order(lost + `, "snapshot": "` + id + `"}`)

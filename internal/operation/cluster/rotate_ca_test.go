@@ -104,7 +104,7 @@ func TestTheCAsOfAClusterAreRotated(t *testing.T) {
 			t.Errorf("anna leaves %+v, want keys and a file: %v", remaining, err)
 		}
 		f, err := l.Ops.DryRun(t.Context(), verb.RotateCA.Kind, "prod", nil)
-		if err != nil || f.Problem != nil || !strings.Contains(f.Question.Text, "Halfway, when the new CA begins to issue certificates, today's talosconfigs and kubeconfigs for it stop working: 1 that") {
+		if err != nil || f.Problem != nil || !strings.Contains(f.Question.Text, "Halfway through, when the new CA starts issuing certificates, existing talosconfigs and kubeconfigs for it stop working: 1 issued") {
 			t.Fatalf("it asks %q: %v, %v; %s", f.Question.Text, err, f.Problem, fleet.HintOf(f.Problem))
 		}
 
@@ -150,7 +150,7 @@ func TestTheCAsOfAClusterAreRotated(t *testing.T) {
 			t.Errorf("health says %q, %v", problems, err)
 		}
 		l.ClockOffset.Store(int64(355 * 24 * time.Hour))
-		wantWarning(t, l, after, "the talosconfig of anna ends on 2000-12-31")
+		wantWarning(t, l, after, "the talosconfig of anna expires on 2000-12-31")
 	})
 }
 
@@ -191,7 +191,7 @@ func TestACARotationWaitsForAnUnreachableNode(t *testing.T) {
 		op := l.Start(t, verb.RotateCA, "prod", `{"yes": true, "restart": "none"}`)
 		l.WaitUntil(t, op.ID, time.Minute, func(op fleet.Operation) bool { return op.Step == "have all nodes believe them" })
 		l.Machine(t, "worker-1").CutPower()
-		l.WaitForReason(t, op.ID, "worker-1 to work with the CAs")
+		l.WaitForReason(t, op.ID, "worker-1 to use the updated CAs")
 		if err := l.Ops.Cancel(t.Context(), "test", op.ID); err != nil {
 			t.Fatal(err)
 		}
@@ -203,14 +203,14 @@ func TestACARotationWaitsForAnUnreachableNode(t *testing.T) {
 		if ofTalos, ofKubernetes := tryCredentials(t, l, talosconfig, kubeconfig, "control-plane-1"); ofTalos != nil || ofKubernetes != nil {
 			t.Errorf("in between, old files open nothing: %v, %v", ofTalos, ofKubernetes)
 		}
-		if _, err := l.Ops.Start(t.Context(), "test", verb.RotateCA.Kind, "prod", []byte(`{"api": "talos"}`)); !strings.Contains(fmt.Sprint(err), "in the middle of another CA rotation") {
+		if _, err := l.Ops.Start(t.Context(), "test", verb.RotateCA.Kind, "prod", []byte(`{"api": "talos"}`)); !strings.Contains(fmt.Sprint(err), "has an unfinished CA rotation") {
 			t.Errorf("another exchange in between is answered with %v", err)
 		}
 
 		l.Machine(t, "worker-1").PowerOn()
 		waitForNode(t, l, "worker-1")
 		l.WaitSuccessAfterCrashes(t, l.StartAs(t, operationtest.CrashActor, verb.RotateCA, "prod", `{"yes": true}`).ID)
-		operationtest.WantError(t, "a retry of the first one", l.Ops.Retry(t.Context(), "test", op.ID), "a later CA rotation has replaced it", "operation retry")
+		operationtest.WantError(t, "a retry of the first one", l.Ops.Retry(t.Context(), "test", op.ID), "superseded by a later CA rotation", "operation retry")
 		whole, err := l.Store.Cluster(t.Context(), "prod")
 		if err != nil || string(whole.Secrets) != string(midRotation.AcceptedSecrets) {
 			t.Errorf("it has made others once more: %v", err)
@@ -231,6 +231,6 @@ func TestNoNodeIsLockedOutByNewCAs(t *testing.T) {
 		l.InstallNodes(t, "control-plane-1", "worker-1")
 		l.SetState(t, "worker-1", fleet.Broken)
 		_, err := l.Ops.Start(t.Context(), "test", verb.RotateCA.Kind, "prod", []byte(`{"yes": true, "restart": "none"}`))
-		operationtest.WantError(t, "a node whose install has stopped", err, "worker-1 runs as a node, though its install has stopped", "operation retry")
+		operationtest.WantError(t, "a node whose install has stopped", err, "worker-1 is running as a node, but its install is unfinished", "operation retry")
 	})
 }

@@ -67,7 +67,7 @@ func TestUndecryptableSecretsFailADrill(t *testing.T) {
 	}
 	p := newControlPlane(t, etcd, api, strings.Repeat("A", 43)+"=")
 	_, err = r.RestoreAndCount(t.Context(), p, "etcd.db")
-	if fleet.KindOf(err) != fleet.Invalid || !strings.Contains(err.Error(), "secrets in the snapshot do not open with the keys") || tries != 2 {
+	if fleet.KindOf(err) != fleet.Invalid || !strings.Contains(err.Error(), "keys in the backup cannot decrypt the secrets") || tries != 2 {
 		t.Fatalf("after %d tries it says %v", tries, err)
 	}
 
@@ -218,8 +218,8 @@ func TestOnlyVerifiedImagesAreRun(t *testing.T) {
 	for _, tc := range []struct{ why, ref, program, says string }{
 		{"a layer is another one", via + "/good:v1", "etcd", "does not match its digest"},
 		{"the manifest is another one", via + "/good@" + digest.String(), "etcd", "does not match its digest"},
-		{"there is none", at + "/other:v1", "etcd", "cannot be fetched"},
-		{"it lacks the program", at + "/good:v1", "etcdutl", "has no program etcdutl"},
+		{"there is none", at + "/other:v1", "etcd", "cannot pull"},
+		{"it lacks the program", at + "/good:v1", "etcdutl", "has no binary etcdutl"},
 	} {
 		if _, err := r.ensureBinaries(t.Context(), tc.ref, tc.program); fleet.KindOf(err) != fleet.Unavailable || !strings.Contains(err.Error(), tc.says) || fleet.HintOf(err) == "" {
 			t.Errorf("%s: %v; %s", tc.why, err, fleet.HintOf(err))
@@ -286,8 +286,8 @@ func TestAProgramThatEndsSaysWhy(t *testing.T) {
 		kind              fleet.Kind
 	}{
 		{"the disk", "echo write: no space left on device; exit 1", "is full", fleet.Exhausted},
-		{"the memory", "kill -9 $$", "has killed it", fleet.Exhausted},
-		{"the backup", "echo begins; echo cannot read page 7; exit 1", "does not start from the backup: cannot read page 7", fleet.Invalid},
+		{"the memory", "kill -9 $$", "it was killed", fleet.Exhausted},
+		{"the backup", "echo begins; echo cannot read page 7; exit 1", "failed to start from the backup: cannot read page 7", fleet.Invalid},
 	} {
 		p, err := r.startProcess("it", "/bin/sh", "-c", tc.script)
 		if err != nil {

@@ -37,7 +37,7 @@ func checkRepairs(t *testing.T, l *operationtest.Lab) {
 		t.Fatalf("etcd of three: %q, %+v", problems, e.Members)
 	}
 	_, err := l.Ops.Etcd.RemoveMember(t.Context(), "test", "prod", "control-plane-2")
-	operationtest.WantError(t, "a member that lives", err, "only a dead one is removed", "talos-manager server leave control-plane-2")
+	operationtest.WantError(t, "a member that lives", err, "only a dead member can be removed", "talos-manager server leave control-plane-2")
 	_, err = l.Ops.Etcd.RemoveMember(t.Context(), "test", "prod", "nobody")
 	operationtest.WantError(t, "no member", err, `no member "nobody"`, "etcd members prod")
 	_, err = l.Ops.Start(t.Context(), "test", verb.RenewEtcd.Kind, "control-plane-2", nil)
@@ -88,7 +88,7 @@ func checkRemoveDeadMember(t *testing.T, l *operationtest.Lab) {
 	m := l.Machine(t, "control-plane-2")
 	l.UnreachableIP.Store(m.IPv4.String())
 	_, err := l.Ops.Etcd.RemoveMember(t.Context(), "test", "prod", "control-plane-2")
-	operationtest.WantError(t, "one that may live", err, "its node is Ready", "etcd status prod")
+	operationtest.WantError(t, "one that may live", err, "its node as Ready", "etcd status prod")
 	l.UnreachableIP.Store("")
 
 	checkBootingMemberStays(t, l, m)
@@ -192,7 +192,7 @@ func checkRenewSplitMember(t *testing.T, l *operationtest.Lab) {
 	l.Machine(t, "control-plane-2").SetFaults(func(f *world.Faults) { f.EtcdJoinCrashes = 1 })
 	l.WithNode(t, "control-plane-2", func(n *talos.Node) error { return n.WipeEtcd(t.Context()) })
 	got := ""
-	for n := 0; !strings.Contains(got, "control-plane-2 runs an etcd of its own"); n++ {
+	for n := 0; !strings.Contains(got, "control-plane-2 runs a separate etcd cluster"); n++ {
 		if n == 300 {
 			t.Fatalf("an etcd of its own: %q", got)
 		}
@@ -221,8 +221,8 @@ func TestEtcdProblemsNameTheCommandThatFixesThem(t *testing.T) {
 		{"all is well", []etcd.Member{member("a"), member("b")}, "", nil},
 		{"nobody answers", nil, "no control plane reports the state of etcd", []string{"no control plane reports"}},
 		{"a split", []etcd.Member{member("a", "b"), member("b", "a")}, "", []string{"control planes list different members"}},
-		{"a dead one", []etcd.Member{member("a"), member("b"), off}, "", []string{"c does not run (no answer in time). If its server is lost for good: talos-manager etcd remove"}},
-		{"no quorum", []etcd.Member{member("a"), off}, "etcd: no leader", []string{"there is no quorum: 1 of 2 members run, 2 are needed", "c does not run"}},
+		{"a dead one", []etcd.Member{member("a"), member("b"), off}, "", []string{"c is not running (no answer in time). If its server is permanently lost: talos-manager etcd remove"}},
+		{"no quorum", []etcd.Member{member("a"), off}, "etcd: no leader", []string{"there is no quorum: 1 of 2 members run, 2 are needed", "c is not running"}},
 	} {
 		view := etcd.View{Members: tc.members, Problem: tc.broken}
 		got := etcd.Status{View: view, Health: health.ClusterReport{Members: tc.members}.EtcdHealth()}.Problems()

@@ -30,7 +30,7 @@ func (p *Plan) Lockout() netip.Addr {
 // lockoutError explains why the manager reaches no node from an address.
 func lockoutError(address netip.Addr) error {
 	return fleet.Errorf(fleet.Refused, "the firewall rules on the nodes do not allow the manager's new address %s", address).
-		WithHint(`run the manager at an allowed address, or see "Get back in" in docs/guides/firewall.md`)
+		WithHint(`run the manager at an allowed address, or see "Recover from a lockout" in docs/guides/firewall.md`)
 }
 
 // CheckAdmitsManager refuses to install a server whose ingress rules would close the Talos API to this replica.

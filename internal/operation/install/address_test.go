@@ -42,7 +42,7 @@ func TestThePublicAddressIsCheckedAsMachinesUseIt(t *testing.T) {
 	}{
 		{"all is well", serve(http.StatusOK, http.StatusMethodNotAllowed).URL, "", "", 5},
 		{"no address is set", "", "HOST", "set HOST", 1},
-		{"nothing listens", closed.URL, "refused", "nothing listens there", 4},
+		{"nothing listens", closed.URL, "refused", "nothing is listening there", 4},
 		{"a login page is before it", serve(http.StatusFound, http.StatusFound).URL, "302 Found", "login page", 4},
 		{"a proxy keeps /config back", serve(http.StatusOK, http.StatusForbidden).URL, "403 Forbidden", "blocks /config", 5},
 		{"nobody knows the certificate's signer", secure.URL, "certificate", "public CA", 4},

@@ -65,7 +65,7 @@ func TestAServerBootsOutOfTheRescueSystem(t *testing.T) {
 			t.Fatal(err)
 		}
 		l.WaitSuccess(t, op.ID)
-		if !l.LogContains(t, op.ID, "an installed system answers") {
+		if !l.LogContains(t, op.ID, "an installed system responds") {
 			t.Error("nobody says what booted")
 		}
 	})

@@ -129,7 +129,7 @@ func TestARescueBootThatIsCancelledBeforeItsRestartIsDisarmed(t *testing.T) {
 		if err := l.Ops.Cancel(t.Context(), "test", op.ID); err != nil {
 			t.Fatal(err)
 		}
-		if l.Wait(t, op.ID, time.Minute); !l.LogContains(t, op.ID, "the rescue system is not armed any more") {
+		if l.Wait(t, op.ID, time.Minute); !l.LogContains(t, op.ID, "deactivated the rescue system") {
 			t.Error("it is armed still")
 		}
 	})
@@ -161,7 +161,7 @@ func TestANodeThatComesUpAfterItsInstallHadStoppedIsKept(t *testing.T) {
 			t.Fatal(err)
 		}
 		op = l.Wait(t, op.ID, 60*time.Second)
-		if op.State != fleet.Failed || !strings.Contains(op.Error, "runs as a node") || !strings.Contains(op.Hint, "server adopt worker-1") {
+		if op.State != fleet.Failed || !strings.Contains(op.Error, "is running as a node") || !strings.Contains(op.Hint, "server adopt worker-1") {
 			l.LogOperation(t, op)
 			t.Errorf("an install over it is %s", op.State)
 		}

@@ -135,7 +135,7 @@ func TestACloudServerThatIgnoresItsRescueSystemIsPowerCycled(t *testing.T) {
 		l.machine.CutPower()
 		l.machine.SetFaults(func(f *world.Faults) { f.RescueBootIgnored = 2 })
 		op := l.WaitSuccess(t, l.StartRescue(t, cloudNode).ID)
-		l.WantLog(t, op, "power cycle ordered")
+		l.WantLog(t, op, "power cycle requested")
 		if took := op.FinishedAt.Sub(op.CreatedAt); took > l.Ops.Paced(6*time.Minute) {
 			t.Errorf("it took %d simulated seconds", took/l.WorldSecond())
 		}

@@ -42,7 +42,7 @@ func TestAPullNeverBecomesAPushByItself(t *testing.T) {
 		l.ConfigServer.Close()
 		l.StartEngine(t, workflow.Options{})
 		op := l.StartInstall(t, "control-plane-1")
-		l.WantFailure(t, op.ID, "did not answer after 3 restarts", "talos-manager server install control-plane-1 --delivery push")
+		l.WantFailure(t, op.ID, "did not respond after 3 restarts", "talos-manager server install control-plane-1 --delivery push")
 
 		synctest.Wait()
 		l.Ops.URL = ""

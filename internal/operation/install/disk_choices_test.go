@@ -61,7 +61,7 @@ func TestDiskChoicesPredictEveryDiskUnderEveryPolicy(t *testing.T) {
 				t.Errorf("%s: %+v", tc.why, o)
 			}
 		}
-		if notes := all[0].Outcome(fleet.WipeOurs).Notes; !strings.Contains(strings.Join(notes, " "), "our install did not write it") {
+		if notes := all[0].Outcome(fleet.WipeOurs).Notes; !strings.Contains(strings.Join(notes, " "), "the manager did not install it") {
 			t.Errorf("why it is not ours: %q", notes)
 		}
 		if all[3].Problem == "" || len(all[3].Outcomes) > 0 {

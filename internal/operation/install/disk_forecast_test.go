@@ -63,13 +63,13 @@ func TestAForecastCoversEveryDisk(t *testing.T) {
 		if f.Disk.Name != "nvme0n1" || f.Policy != fleet.CleanOnly || !strings.Contains(f.Question, "answer with S1 S2 S3") {
 			t.Errorf("disk %s, policy %s, question %q", f.Disk.Name, f.Policy, f.Question)
 		}
-		if f = forecast("eui.01", fleet.WipeAll); f.Question != "" || len(f.Effects) != 3 || !strings.Contains(f.Verdict, "without a question") {
+		if f = forecast("eui.01", fleet.WipeAll); f.Question != "" || len(f.Effects) != 3 || !strings.Contains(f.Verdict, "without confirmation") {
 			t.Errorf("with wipe-all: question %q, verdict %q, fates %v", f.Question, f.Verdict, f.Effects)
 		}
-		if f = forecast("eui.01", fleet.WipeOurs); strings.Count(f.Verdict, "disk S1 does not count as ours") != 1 {
+		if f = forecast("eui.01", fleet.WipeOurs); strings.Count(f.Verdict, "disk S1 is not recognized as the manager's") != 1 {
 			t.Errorf("with wipe-ours: verdict %q", f.Verdict)
 		}
-		if f = forecast("", ""); f.Disk.Name != "" || !strings.Contains(f.Problem, "3 disks and none was chosen") || f.Hint == "" {
+		if f = forecast("", ""); f.Disk.Name != "" || !strings.Contains(f.Problem, "3 disks and none was selected") || f.Hint == "" {
 			t.Errorf("where none is chosen: %+v", f)
 		}
 		if f = forecast("naa.03", ""); slices.ContainsFunc(f.Effects, func(d install.DiskEffect) bool { return d.Disk != "sda" }) {

@@ -246,9 +246,9 @@ func TestOurEarlierInstallIsOverwrittenIfThePolicyAllows(t *testing.T) {
 		asks             bool
 		text             string
 	}{
-		{"it is that of the cluster", "prod", "", false, "without a question, because the disk policy is wipe-ours"},
-		{"somebody installed another one since", "stage", "c3RhZ2U=", true, "does not count as ours"},
-		{"a cluster of the same name", "prod", "b3RoZXI=", true, "another cluster that is called prod"},
+		{"it is that of the cluster", "prod", "", false, "without confirmation, because the disk policy is wipe-ours"},
+		{"somebody installed another one since", "stage", "c3RhZ2U=", true, "is not recognized as the manager's"},
+		{"a cluster of the same name", "prod", "b3RoZXI=", true, "another cluster that is also named prod"},
 	} {
 		t.Run(tc.why, func(t *testing.T) {
 			t.Parallel()

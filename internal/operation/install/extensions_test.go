@@ -178,7 +178,7 @@ func TestOwnExtensionsFollowTheAssignment(t *testing.T) {
 			t.Fatal(err)
 		}
 		op := l.WaitSuccess(t, l.StartInstall(t, "worker-1").ID)
-		wantLogInOrder(t, l, op, "nothing is deleted", "restarts for its upgrade")
+		wantLogInOrder(t, l, op, "nothing is deleted", "is rebooting to upgrade")
 		wantOwnExtensions(t, l, "worker-1")
 	})
 }

@@ -157,7 +157,7 @@ func TestInstallsWaitForRestartsInTheirOrder(t *testing.T) {
 		if (wait > 0) != (want > 0) || !got.Works.Before(start.Add(want+time.Minute)) || got.Works.Before(start.Add(want)) {
 			t.Errorf("%s is restarted at %s, want %s", name, got.Works.Sub(start), want)
 		}
-		if want > 0 && got.WaitsFor != "the budget of account robot-a for robot POST /reset" {
+		if want > 0 && got.WaitsFor != "the rate limit of account robot-a for robot POST /reset" {
 			t.Errorf("%s waits for %q", name, got.WaitsFor)
 		}
 	}

@@ -68,7 +68,7 @@ func TestAnInstallWaitsUntilRobotUnblocksUs(t *testing.T) {
 			return nil
 		}})
 		op := l.Wait(t, l.StartInstall(t, "control-plane-1").ID, 2*time.Hour)
-		if op.State != fleet.Succeeded || !l.LogContains(t, op.ID, "Robot to let this address in again") {
+		if op.State != fleet.Succeeded || !l.LogContains(t, op.ID, "Robot to unblock this address") {
 			l.LogOperation(t, op)
 			t.Errorf("it is %s", op.State)
 		}

@@ -124,7 +124,7 @@ func TestAnInstallWaitsForBudgets(t *testing.T) {
 				}
 				waited := map[string]bool{}
 				for _, line := range lines {
-					if strings.Contains(line.Text, "is used up until ") && strings.Contains(line.Text, "the rate budget to come back") {
+					if strings.Contains(line.Text, "is exhausted until ") && strings.Contains(line.Text, "the rate limit to reset") {
 						waited[line.Step] = true
 					}
 				}

@@ -29,19 +29,19 @@ func TestAnInstallThatCannotSucceedSaysWhereWhyAndWhatNext(t *testing.T) {
 		intact  bool // the disk is unchanged
 	}{
 		{
-			why: "the rescue system never comes", code: fleet.CodeRescueUnreachable, step: "reach the rescue system", text: "did not answer after", hint: "network must be first", intact: true,
+			why: "the rescue system never comes", code: fleet.CodeRescueUnreachable, step: "reach the rescue system", text: "did not respond after", hint: "network must be first", intact: true,
 			set: func(_ *testing.T, _ *operationtest.Lab, m *world.Machine) {
 				m.SetFaults(func(f *world.Faults) { f.RescueBootHangs = true })
 			},
 		},
 		{
-			why: "another host key than the published ones", code: fleet.CodeHostKey, step: "reach the rescue system", text: "host key", hint: "another machine answers", intact: true,
+			why: "another host key than the published ones", code: fleet.CodeHostKey, step: "reach the rescue system", text: "host key", hint: "another machine has this address", intact: true,
 			set: func(_ *testing.T, _ *operationtest.Lab, m *world.Machine) {
 				m.SetFaults(func(f *world.Faults) { f.WrongHostKey = true })
 			},
 		},
 		{
-			why: "a UUID that is no identity", code: fleet.CodeUUID, step: "choose the disk", text: "ends in zeroes", hint: "mail to send", intact: true,
+			why: "a UUID that is no identity", code: fleet.CodeUUID, step: "choose the disk", text: "ends in zeros", hint: "mail to send", intact: true,
 			set: func(_ *testing.T, _ *operationtest.Lab, m *world.Machine) {
 				m.UUID = "4c4c4544-0042-3510-8050-000000000000"
 			},
@@ -63,7 +63,7 @@ func TestAnInstallThatCannotSucceedSaysWhereWhyAndWhatNext(t *testing.T) {
 			},
 		},
 		{
-			why: "Talos comes up in another version", code: fleet.CodeOtherTalos, step: "check the node", text: "runs Talos v1.14.0, installed was v1.14.1", hint: "older Talos wins",
+			why: "Talos comes up in another version", code: fleet.CodeOtherTalos, step: "check the node", text: "runs Talos v1.14.0, but v1.14.1 was installed", hint: "older Talos boots first",
 			set: func(_ *testing.T, _ *operationtest.Lab, m *world.Machine) {
 				m.SetFaults(func(f *world.Faults) { f.WrongTalosVersion = "v1.14.0" })
 			},
@@ -75,7 +75,7 @@ func TestAnInstallThatCannotSucceedSaysWhereWhyAndWhatNext(t *testing.T) {
 			},
 		},
 		{
-			why: "the image does not boot", code: fleet.CodeTalosUnreachable, step: "hand over the config", text: "did not answer after", hint: "Look at its screen",
+			why: "the image does not boot", code: fleet.CodeTalosUnreachable, step: "hand over the config", text: "did not respond after", hint: "see its screen",
 			set: func(_ *testing.T, _ *operationtest.Lab, m *world.Machine) {
 				m.SetFaults(func(f *world.Faults) { f.TalosBootHangs = true })
 			},

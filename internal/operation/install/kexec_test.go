@@ -33,7 +33,7 @@ func TestAStaticNetworkIsRefusedToATalosThatCannotTakeIt(t *testing.T) {
 			t.Fatal(err)
 		}
 		op = l.Wait(t, op.ID, 60*time.Second)
-		if op.State != fleet.Failed || !strings.Contains(op.Error, "Talos before v1.9 does not find the network card") {
+		if op.State != fleet.Failed || !strings.Contains(op.Error, "before v1.9, Talos cannot select an interface") {
 			t.Errorf("it ended as %s: %s", op.State, op.Error)
 		}
 		if n := l.Machine(t, "control-plane-1").Disks[0].BytesWritten(); n != 0 {

@@ -21,7 +21,7 @@ func TestAWaitForANodeShowsItsError(t *testing.T) {
 		l.Machine(t, "control-plane-1").SetFaults(func(f *world.Faults) { f.KubeletPullFails = true })
 		l.StartEngine(t, workflow.Options{})
 		op := l.StartInstall(t, "control-plane-1")
-		l.WaitForReason(t, op.ID, `the kubelet of control-plane-1 fails: Failed to run pre stage: failed to pull image "ghcr.io/siderolabs/kubelet:`)
+		l.WaitForReason(t, op.ID, `the kubelet on control-plane-1 is failing: Failed to run pre stage: failed to pull image "ghcr.io/siderolabs/kubelet:`)
 	})
 }
 

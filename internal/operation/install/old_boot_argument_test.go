@@ -48,12 +48,12 @@ func TestNodesWithTheOldBootArgumentAreInstalledAsAdvised(t *testing.T) {
 		t.Log("a node that was taken over is wiped")
 		wipeWithTalosctl(t, l, "wiped")
 		wantAdvice(t, l, "wiped", "talos-manager server reset wiped. Then install it: talos-manager server install wiped")
-		l.WantLog(t, l.WaitSuccess(t, l.Start(t, verb.Reset, "wiped", `{"yes": true}`).ID), "it needs no reset", "wiped is wiped: it is up and opens no API")
+		l.WantLog(t, l.WaitSuccess(t, l.Start(t, verb.Reset, "wiped", `{"yes": true}`).ID), "no reset is needed", "wiped is wiped: it is up without an API")
 		l.WaitSuccess(t, startAndConfirmInstall(t, l, "wiped"))
 
 		t.Log("nodes leave, and then belong to no cluster")
-		l.WantLog(t, l.LeaveAndVerify(t, "test", "with-uuid", `{"yes": true}`), "its Talos asks for a machine config, and gets none")
-		if op := l.LeaveAndVerify(t, "test", "leaves", `{"yes": true}`); l.LogContains(t, op.ID, "it would join the cluster again") {
+		l.WantLog(t, l.LeaveAndVerify(t, "test", "with-uuid", `{"yes": true}`), "Talos is requesting a machine config, and gets none")
+		if op := l.LeaveAndVerify(t, "test", "leaves", `{"yes": true}`); l.LogContains(t, op.ID, "it rejoins the cluster") {
 			t.Error("the leave warns that the manager would hand out a config")
 		}
 		wantAdvice(t, l, "leaves", "talos-manager server assign leaves --cluster NAME. Then install it: talos-manager server install leaves")

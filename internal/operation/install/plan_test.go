@@ -143,7 +143,7 @@ func TestAPlanMatchesTheActualInstalls(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if p := used.Servers[0].Problems; len(p) != 1 || !strings.Contains(p[0].Text, "is a node of its cluster already") {
+		if p := used.Servers[0].Problems; len(p) != 1 || !strings.Contains(p[0].Text, "is already a node of its cluster") {
 			t.Errorf("of a node: %+v", p)
 		}
 		wantMeasuredTimes(t, l, used)
@@ -242,7 +242,7 @@ func TestADryRunShowsWhatWouldBeDone(t *testing.T) {
 		if p.Disk.Serial != "S1" || p.Policy != fleet.CleanOnly || !strings.Contains(p.Question, "answer with S1") || !strings.Contains(p.Verdict, "it asks") {
 			t.Errorf("with data on its disk: %+v", p)
 		}
-		if wipe, err := l.InstallOps.DryRunInstall(t.Context(), "control-plane-1", install.Options{Wipe: true}); err != nil || wipe.Question != "" || !strings.Contains(wipe.Verdict, "without a question") {
+		if wipe, err := l.InstallOps.DryRunInstall(t.Context(), "control-plane-1", install.Options{Wipe: true}); err != nil || wipe.Question != "" || !strings.Contains(wipe.Verdict, "without confirmation") {
 			t.Errorf("with leave to wipe: %q, %q, %v", wipe.Question, wipe.Verdict, err)
 		}
 		if len(p.Meta) != 1 || p.Meta[0].Key != rescue.MetaDownloadURLCode {

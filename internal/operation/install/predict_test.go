@@ -108,7 +108,7 @@ func TestObstaclesToAnInstallAreReportedInAdvance(t *testing.T) {
 			sector  int
 			missing []string
 		}{
-			{"has sectors of 4096 bytes, and its image is for 512", 4096, nil},
+			{"has 4096-byte sectors, but its image is for 512", 4096, nil},
 			{"lacks zstd", 512, []string{"zstd", "perl"}},
 			{"", 512, []string{"perl"}},
 		} {

@@ -43,7 +43,7 @@ func TestAConfigIsPushedToMachinesThatCannotReachUs(t *testing.T) {
 		second := l.StartPushInstall(t, "control-plane-1")
 		for _, id := range []string{first.ID, second.ID} {
 			op := l.WaitSuccess(t, id)
-			wantLogInOrder(t, l, op, "in maintenance mode with certificate ", "its UUID, network cards and disks are the server's", fleet.Push.Note(), "config handed over to UUID ", "Applied configuration without a reboot", "!META holds")
+			wantLogInOrder(t, l, op, "in maintenance mode on ", " with certificate ", "its UUID, network interfaces and disks match", fleet.Push.Note(), "config delivered to UUID ", "Applied configuration without a reboot", "!META holds")
 		}
 		wantLogInOrder(t, l, l.WaitSuccess(t, first.ID), "from the source, not from the manager")
 		for _, name := range []string{"worker-1", "control-plane-1"} {
@@ -81,7 +81,7 @@ func TestAMachineThatIsNotTheServerGetsNothing(t *testing.T) {
 			m.CutPower()
 			m.SetFaults(func(f *world.Faults) { f.WrongTalosVersion = "v1.13.0" })
 		}, []string{
-			"runs Talos v1.13.0, installed was ",
+			"runs Talos v1.13.0, but v",
 		}},
 	} {
 		t.Run(c.why, func(t *testing.T) {
@@ -93,7 +93,7 @@ func TestAMachineThatIsNotTheServerGetsNothing(t *testing.T) {
 				m.SetFaults(func(f *world.Faults) { f.TalosBootHangs = true })
 				l.StartEngine(t, workflow.Options{})
 				op := l.StartPushInstall(t, "worker-1")
-				l.WaitForReason(t, op.ID, "Talos on worker-1 to run in maintenance mode; hard reset at ")
+				l.WaitForReason(t, op.ID, "Talos on worker-1 to enter maintenance mode; hard reset at ")
 				c.meddle(m)
 				m.SetFaults(func(f *world.Faults) { f.TalosBootHangs = false })
 				m.CutPower()
@@ -127,7 +127,7 @@ func TestAMachineConfiguredElsewhereIsReported(t *testing.T) {
 		m := l.Machine(t, "worker-1")
 		m.SetFaults(func(f *world.Faults) { f.TalosBootHangs = true })
 		op := l.StartPushInstall(t, "worker-1")
-		l.WaitForReason(t, op.ID, "Talos on worker-1 to run in maintenance mode")
+		l.WaitForReason(t, op.ID, "Talos on worker-1 to enter maintenance mode")
 		node := l.Machine(t, "control-plane-1")
 		m.CutPower()
 		node.CutPower()
@@ -135,7 +135,7 @@ func TestAMachineConfiguredElsewhereIsReported(t *testing.T) {
 		m.SetFaults(func(f *world.Faults) { f.TalosBootHangs = false })
 		m.PowerOn()
 		op = l.Wait(t, op.ID, 60*time.Second)
-		if op.State != fleet.Failed || !strings.Contains(op.Error, "has a config already, and not from this install") || !strings.Contains(op.Hint, "older Talos") {
+		if op.State != fleet.Failed || !strings.Contains(op.Error, "already has a config that is not from this install") || !strings.Contains(op.Hint, "older Talos") {
 			l.LogOperation(t, op)
 			t.Errorf("it is %s: %s; hint: %s", op.State, op.Error, op.Hint)
 		}
@@ -174,7 +174,7 @@ func TestAPushSurvivesDeath(t *testing.T) {
 				return op.ID, err
 			},
 			Answer: func(question string) string {
-				for _, text := range []string{"would get the secrets of the cluster", b.m.UUID, b.m.MAC, "its certificate is "} {
+				for _, text := range []string{"would receive the cluster secrets", b.m.UUID, b.m.MAC, "Compare its certificate, "} {
 					if !strings.Contains(question, text) {
 						t.Errorf("it does not ask about %q: %s", text, question)
 					}
@@ -187,7 +187,7 @@ func TestAPushSurvivesDeath(t *testing.T) {
 					l.LogOperation(t, op)
 					t.Fatalf("install is %s", op.State)
 				}
-				wantLogInOrder(t, l, op, "in maintenance mode", "config handed over to UUID "+b.m.UUID)
+				wantLogInOrder(t, l, op, "in maintenance mode", "config delivered to UUID "+b.m.UUID)
 				if n := b.m.BootCount(); n != 1 {
 					t.Errorf("the machine booted %d times", n)
 				}
@@ -222,7 +222,7 @@ func TestAMachineThatLostItsConfigGetsItAgain(t *testing.T) {
 			t.Fatal(err)
 		}
 		l.WaitSuccess(t, op.ID)
-		if !l.LogContains(t, op.ID, "It gets the config once more") {
+		if !l.LogContains(t, op.ID, "Sending the config again") {
 			t.Error("nobody says that the machine had lost its config")
 		}
 	})
@@ -241,7 +241,7 @@ func TestAnotherMachineAtTheAddressIsReported(t *testing.T) {
 		b.m.PowerOn()
 		operationtest.Eventually(t, "the other machine to be seen", func() error {
 			p, err := l.InstallOps.Probe(t.Context(), "test", "basement")
-			if err == nil && !strings.Contains(p.Text, "another machine than before: that was ") {
+			if err == nil && !strings.Contains(p.Text, "the machine has changed: it was ") {
 				err = fleet.Errorf(fleet.Unavailable, "it says %q", p.Text)
 			}
 			return err

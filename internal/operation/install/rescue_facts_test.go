@@ -34,7 +34,7 @@ func TestAnUnresponsiveDiskDoesNotBlockTheInstall(t *testing.T) {
 				m.SetFaults(func(f *world.Faults) { f.HangingDisk = bad.Name })
 				l.StartEngine(t, workflow.Options{})
 				op := l.Wait(t, l.StartInstall(t, "control-plane-1").ID, 2*time.Hour)
-				if op.State != tc.state || !l.LogContains(t, op.ID, "does not answer: ask Hetzner to replace it") || !l.LogContains(t, op.ID, bad.Serial) {
+				if op.State != tc.state || !l.LogContains(t, op.ID, "does not respond: ask Hetzner to replace it") || !l.LogContains(t, op.ID, bad.Serial) {
 					l.LogOperation(t, op)
 					t.Fatalf("it is %s at %q", op.State, op.Step)
 				}

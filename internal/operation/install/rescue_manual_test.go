@@ -179,7 +179,7 @@ func TestAManualServerThatIsOffWaitsForAUser(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		l.WaitForReason(t, op.ID, "somebody to boot the rescue system of basement: neither SSH nor Talos answers")
+		l.WaitForReason(t, op.ID, "someone to boot the rescue system of basement: neither SSH nor Talos responds")
 		b.boot()
 		l.WaitSuccess(t, op.ID)
 		s, err := l.Store.Server(t.Context(), "basement")
@@ -198,7 +198,7 @@ func TestAnotherHostKeyThanTheOneGivenIsRefused(t *testing.T) {
 		b.add(t, client.NewServer{HostKey: "SHA256:47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU"})
 		l.StartEngine(t, workflow.Options{})
 		op := l.StartInstall(t, "basement")
-		l.WaitForReason(t, op.ID, "host key is not the expected one")
+		l.WaitForReason(t, op.ID, "host key mismatch")
 		fingerprint := ssh.FingerprintSHA256(b.hostKey.PublicKey())
 		change := client.ServerChange{HostKey: &fingerprint}
 		if _, err := l.Manager.ChangeServerAddress(t.Context(), "test", "basement", change); fleet.KindOf(err) != fleet.Conflict {
@@ -261,14 +261,14 @@ func TestAProbeKnowsTheNodesOfOurClusters(t *testing.T) {
 		if err := l.Manager.DeleteCluster(t.Context(), "test", "home"); err != nil {
 			t.Fatal(err)
 		}
-		is("a Talos of a cluster that is not known here answers", "if it is not needed, reset it")
+		is("a Talos node of an unknown cluster responds", "if it is not needed, reset it")
 
 		// An install waits until a user resets the node, and notices that quickly, because such a machine is back within a minute.
 		assignNewCluster(t, l)
 		if op, err = l.InstallOps.Install(t.Context(), "test", "basement", install.Options{Wipe: true}); err != nil {
 			t.Fatal(err)
 		}
-		l.WaitForReason(t, op.ID, "answers at 192.0.2.10, with Talos")
+		l.WaitForReason(t, op.ID, "responds at 192.0.2.10, with Talos")
 		if op, err = l.Store.Operation(t.Context(), op.ID); err != nil || op.WaitUntil.Sub(op.UpdatedAt) > 6*time.Second/operationtest.Speed {
 			t.Errorf("it looks again only after %s, %v", op.WaitUntil.Sub(op.UpdatedAt)*operationtest.Speed, err)
 		}
@@ -312,11 +312,11 @@ func TestAProbeSaysThatANodeIsGone(t *testing.T) {
 				return err
 			})
 		}
-		is("basement was a node of its cluster, and does not run as one now", "if it does not come back")
+		is("basement was a node of its cluster, but is not running as one", "if it does not recover")
 		b.m.CutPower()
 		b.m.UUID = "5c4c4544-0051-3610-8052-b4c04f4a3333"
 		b.m.PowerOn()
-		is("it is another machine than before: that was ", "look whose address it is")
+		is("the machine has changed: it was ", "check which server has this address")
 	})
 }
 
@@ -339,7 +339,7 @@ func TestAProbeInMaintenanceModeKeepsTheRescueFacts(t *testing.T) {
 			t.Errorf("its facts are %+v", f)
 		}
 		events, err := l.Store.Events(t.Context(), store.EventFilter{Verb: "server.changed", TargetID: s.ID})
-		if err != nil || len(events) != 2 || !strings.Contains(events[1].Text, "its memory was 1024 GB") {
+		if err != nil || len(events) != 2 || !strings.Contains(events[1].Text, "its memory changed from 1024 GB") {
 			t.Errorf("of the change is kept: %+v, %v", events, err)
 		}
 	})
@@ -381,7 +381,7 @@ func checkMaintenancePlan(t *testing.T, l *operationtest.Lab) {
 		t.Fatalf("planned are %+v, %v", p.Servers, err)
 	}
 	for _, phase := range p.Servers[0].Phases {
-		if phase.Name == install.PhaseRescue || phase.Name == install.PhaseWrite || strings.Contains(phase.WaitsFor, "somebody") {
+		if phase.Name == install.PhaseRescue || phase.Name == install.PhaseWrite || strings.Contains(phase.WaitsFor, "someone") {
 			t.Errorf("it would %s, and wait for %q", phase.Name, phase.WaitsFor)
 		}
 	}
@@ -404,7 +404,7 @@ func TestAManualServerThatDoesNotBootWaitsForAUser(t *testing.T) {
 		b.add(t, client.NewServer{})
 		l.StartEngine(t, workflow.Options{})
 		op := l.StartInstall(t, "basement")
-		l.WaitForReason(t, op.ID, "restart the server yourself")
+		l.WaitForReason(t, op.ID, "restart the server manually")
 		b.m.SetFaults(func(f *world.Faults) { f.TalosBootHangs = false })
 		b.m.CutPower()
 		b.m.PowerOn()

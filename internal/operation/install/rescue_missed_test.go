@@ -26,12 +26,12 @@ func TestAUsedUpRescueSystemIsArmedAgain(t *testing.T) {
 		says   string
 		within time.Duration
 	}{
-		{why: "a boot under way", disk: blank, early: true, says: "used up the rescue system that was armed, before our restart", within: 90 * time.Second},
-		{why: "a restart into nothing", disk: blank, says: "has booted and does not answer", within: 4 * time.Minute},
-		{why: "a restart into Talos", disk: talos, says: "runs another system", within: 2 * time.Minute},
+		{why: "a boot under way", disk: blank, early: true, says: "used up the rescue activation before the manager's restart", within: 90 * time.Second},
+		{why: "a restart into nothing", disk: blank, says: "booted but is unreachable", within: 4 * time.Minute},
+		{why: "a restart into Talos", disk: talos, says: "is running another OS", within: 2 * time.Minute},
 		{why: "a restart into Debian", disk: debian, says: "host key", within: 3 * time.Minute},
-		{why: "a restart into Talos at the Cloud", cloud: true, disk: talos, says: "runs another system", within: time.Minute},
-		{why: "a restart into nothing at the Cloud", cloud: true, disk: blank, says: "has booted and does not answer", within: 3 * time.Minute},
+		{why: "a restart into Talos at the Cloud", cloud: true, disk: talos, says: "is running another OS", within: time.Minute},
+		{why: "a restart into nothing at the Cloud", cloud: true, disk: blank, says: "booted but is unreachable", within: 3 * time.Minute},
 	} {
 		t.Run(c.why, func(t *testing.T) {
 			t.Parallel()
@@ -72,7 +72,7 @@ func TestAUsedUpRescueSystemIsArmedAgain(t *testing.T) {
 					l.LogOperation(t, op)
 					t.Fatalf("it %s after the restarts %+v, %v", op.State, restarts, err)
 				}
-				wantLogInOrder(t, l, op, c.says, "rescue system armed", "rescue system answers", "!at 00:00:00")
+				wantLogInOrder(t, l, op, c.says, "rescue system activated", "rescue system responds", "!at 00:00:00")
 			})
 		})
 	}

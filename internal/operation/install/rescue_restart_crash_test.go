@@ -132,10 +132,10 @@ func TestAnotherBootThatUsesUpTheRescueSystemIsNoticed(t *testing.T) {
 		late  bool // between the last check and the restart
 		says  string
 	}{
-		{"Robot, after it was armed", false, false, "another boot used up the rescue system that was armed"},
-		{"Robot, right before the order", false, true, "worker-1 runs another system: the rescue system that was armed is used up"},
-		{"Cloud, after it was armed", true, false, "another boot used up the rescue system that was armed"},
-		{"Cloud, right before the order", true, true, "worker-1 runs another system: the rescue system that was armed is used up"},
+		{"Robot, after it was armed", false, false, "another boot used up the rescue activation"},
+		{"Robot, right before the order", false, true, "worker-1 is running another OS: the rescue activation is used up"},
+		{"Cloud, after it was armed", true, false, "another boot used up the rescue activation"},
+		{"Cloud, right before the order", true, true, "worker-1 is running another OS: the rescue activation is used up"},
 	} {
 		t.Run(c.why, func(t *testing.T) {
 			t.Parallel()
@@ -166,7 +166,7 @@ func TestAnotherBootThatUsesUpTheRescueSystemIsNoticed(t *testing.T) {
 				time.Sleep(60 * l.WorldSecond())
 				l.StartEngine(t, workflow.Options{})
 				begun := time.Now()
-				wantLogInOrder(t, l, l.WaitSuccess(t, l.StartRescue(t, "worker-1").ID), c.says, "rescue system answers")
+				wantLogInOrder(t, l, l.WaitSuccess(t, l.StartRescue(t, "worker-1").ID), c.says, "rescue system responds")
 				if took := time.Duration(float64(time.Since(begun)) * l.Speed); took > 8*time.Minute || c.cloud && took > 3*time.Minute {
 					t.Errorf("it took %s", took)
 				}

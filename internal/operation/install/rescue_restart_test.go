@@ -62,9 +62,9 @@ func TestARescueSystemOfOursIsRebootedWithoutAReset(t *testing.T) {
 		l.CreateCluster(t, []string{"worker-1"}, nil)
 		l.StartEngine(t, workflow.Options{})
 		first := l.WaitSuccess(t, l.StartRescue(t, "worker-1").ID)
-		wantLogInOrder(t, l, first, "hard reset ordered at hetzner_robot (one of the account's 50 resets an hour)", "!told to reboot")
+		wantLogInOrder(t, l, first, "hard reset requested at hetzner_robot (one of the account's 50 resets per hour)", "!rebooting the running")
 		second := l.WaitSuccess(t, l.StartRescue(t, "worker-1").ID)
-		wantLogInOrder(t, l, second, "the rescue system that runs was told to reboot", "rescue system answers", "!reset ordered")
+		wantLogInOrder(t, l, second, "rebooting the running rescue system", "rescue system responds", "!reset requested")
 		if n := b.calls["robot POST /reset"]; n != 1 {
 			t.Errorf("%d resets for two rescue boots", n)
 		}
@@ -84,9 +84,9 @@ func TestRestartsEscalateForAMachineThatDoesNotComeBack(t *testing.T) {
 			l.Machine(t, "old-board").SetFaults(func(f *world.Faults) { f.RebootHangs, f.ButtonsIgnored = 1, true })
 			op := l.WaitSuccess(t, l.StartRescue(t, "old-board").ID)
 			wantLogInOrder(t, l, op,
-				"the rescue system that runs was told to reboot", "waiting for the rescue system to answer SSH; soft reset at ", " if it does not come",
-				"of the SSH reboot: soft reset ordered (one of the account's 50 resets an hour); hard reset at ",
-				"of the soft reset: hard reset ordered", "after hard reset", "rescue system answers")
+				"rebooting the running rescue system", "waiting for the rescue system to respond to SSH; soft reset at ", " if it does not start",
+				"of the SSH reboot: soft reset requested (one of the account's 50 resets per hour); hard reset at ",
+				"of the soft reset: hard reset requested", "after hard reset", "rescue system responds")
 			l.WantRestarts(t, op, "SSH reboot", "soft reset", "hard reset")
 		})
 	})
@@ -98,7 +98,7 @@ func TestRestartsEscalateForAMachineThatDoesNotComeBack(t *testing.T) {
 			l.Machine(t, "worker-1").SetFaults(func(f *world.Faults) { f.ResetIgnored = 1 })
 			l.StartEngine(t, workflow.Options{})
 			op := l.WaitSuccess(t, l.StartRescue(t, "worker-1").ID)
-			wantLogInOrder(t, l, op, "hard reset ordered", "; power cycle at ", "of the hard reset: power cycle ordered (two of the account's 50 resets an hour)", "rescue system answers")
+			wantLogInOrder(t, l, op, "hard reset requested", "; power cycle at ", "of the hard reset: power cycle requested (two of the account's 50 resets per hour)", "rescue system responds")
 		})
 	})
 	t.Run("it hangs on its way into Talos", func(t *testing.T) {
@@ -109,7 +109,7 @@ func TestRestartsEscalateForAMachineThatDoesNotComeBack(t *testing.T) {
 			l.Machine(t, "control-plane-1").SetFaults(func(f *world.Faults) { f.RebootHangs = 1 })
 			l.StartEngine(t, workflow.Options{})
 			op := l.WaitSuccess(t, l.StartInstall(t, "control-plane-1").ID)
-			wantLogInOrder(t, l, op, "rebooting into Talos", "Talos did not come within ", "of the SSH reboot: soft reset ordered", "of the soft reset: hard reset ordered", "config handed over")
+			wantLogInOrder(t, l, op, "rebooting into Talos", "Talos did not start within ", "of the SSH reboot: soft reset requested", "of the soft reset: hard reset requested", "config delivered")
 			l.WantRestarts(t, op, "hard reset", "SSH reboot", "soft reset", "hard reset")
 		})
 	})
@@ -121,7 +121,7 @@ func TestRestartsEscalateForAMachineThatDoesNotComeBack(t *testing.T) {
 			l.Machine(t, "worker-1").SetFaults(func(f *world.Faults) { f.RescueBootHangs = true })
 			l.StartEngine(t, workflow.Options{})
 			op := l.Wait(t, l.StartRescue(t, "worker-1").ID, 60*time.Second)
-			if op.State != fleet.Failed || !strings.Contains(op.Error, "the rescue system of worker-1 did not answer after 2 restarts: hard reset at ") ||
+			if op.State != fleet.Failed || !strings.Contains(op.Error, "the rescue system of worker-1 did not respond after 2 restarts: hard reset at ") ||
 				!strings.Contains(op.Error, ", power cycle at ") || !strings.Contains(op.Hint, "network must be first") {
 				t.Errorf("%s: %s; hint: %s", op.State, op.Error, op.Hint)
 			}
@@ -139,7 +139,7 @@ func TestAServerThatIsOffIsSwitchedOn(t *testing.T) {
 			l.Machine(t, name).CutPower()
 			time.Sleep(30 * l.WorldSecond()) // Robot reports it a few seconds later
 			op := l.WaitSuccess(t, l.StartRescue(t, name).ID)
-			wantLogInOrder(t, l, op, "power on ordered at ", "rescue system answers", "!hard reset ordered")
+			wantLogInOrder(t, l, op, "power on requested at ", "rescue system responds", "!hard reset requested")
 		}
 	})
 }
@@ -170,7 +170,7 @@ func TestTheNextResetWaitsForItsBudgetAndSaysSo(t *testing.T) {
 		l.Machine(t, "worker-1").SetFaults(func(f *world.Faults) { f.ResetIgnored = 1 })
 		l.StartEngine(t, workflow.Options{})
 		op := l.WaitSuccess(t, l.StartRescue(t, "worker-1").ID)
-		wantLogInOrder(t, l, op, "it can be restarted once more (power cycle) at "+b.until.Format(time.TimeOnly)+", when the budget is back", "power cycle ordered", "rescue system answers")
+		wantLogInOrder(t, l, op, "it can be restarted again (power cycle) at "+b.until.Format(time.TimeOnly)+", when the rate limit resets", "power cycle requested", "rescue system responds")
 	})
 }
 
@@ -184,7 +184,7 @@ func TestObstaclesToARestartAreReported(t *testing.T) {
 			l.Sim.Robot.Inject(hetzner.Fault{Method: "POST", Path: "/reset/*", Times: -1, Status: 409, Code: "RESET_MANUAL_ACTIVE", Message: "manual reset is already active"})
 			l.StartEngine(t, workflow.Options{})
 			op := l.Wait(t, l.StartRescue(t, "worker-1").ID, 20*time.Second)
-			if op.State != fleet.Failed || op.Step != "boot the rescue system" || !strings.Contains(op.Error, "a technician is at work on the server") || !strings.Contains(op.Hint, "wait for the mail from Hetzner") {
+			if op.State != fleet.Failed || op.Step != "boot the rescue system" || !strings.Contains(op.Error, "a technician is working on the server") || !strings.Contains(op.Hint, "wait for the email from Hetzner") {
 				l.LogOperation(t, op)
 				t.Errorf("%s at %q: %s; hint: %s", op.State, op.Step, op.Error, op.Hint)
 			}
@@ -213,7 +213,7 @@ func TestObstaclesToARestartAreReported(t *testing.T) {
 			}
 			l.StartEngine(t, workflow.Options{})
 			op := l.WaitSuccess(t, l.StartRescue(t, "worker-1").ID)
-			wantLogInOrder(t, l, op, "deactivated the system linux, for the SSH key anna's laptop", "rescue system answers")
+			wantLogInOrder(t, l, op, "deactivated the system linux, for the SSH key anna's laptop", "rescue system responds")
 		})
 	})
 	t.Run("no program can restart it", func(t *testing.T) {
@@ -225,9 +225,9 @@ func TestObstaclesToARestartAreReported(t *testing.T) {
 			l.Sim.Robot.Inject(hetzner.Fault{Method: "GET", Path: "/reset/*", Times: -1, Status: 404, Code: "RESET_NOT_AVAILABLE", Message: "the server has no reset option"})
 			l.StartEngine(t, workflow.Options{})
 			op := l.StartRescue(t, "worker-1")
-			l.WaitForReason(t, op.ID, "restart the server yourself")
+			l.WaitForReason(t, op.ID, "restart the server manually")
 			m.Reset()
-			wantLogInOrder(t, l, l.WaitSuccess(t, op.ID), "worker-1 cannot be restarted from here", "rescue system answers")
+			wantLogInOrder(t, l, l.WaitSuccess(t, op.ID), "the manager cannot restart worker-1", "rescue system responds")
 		})
 	})
 	t.Run("Hetzner migrates the Cloud server", func(t *testing.T) {
@@ -238,8 +238,8 @@ func TestObstaclesToARestartAreReported(t *testing.T) {
 			l.Sim.Cloud.LockServer(l.Machine(t, "worker-1"), "migrating", operation.BusyTimeout+10*time.Minute)
 			l.StartEngine(t, workflow.Options{})
 			op := l.StartRescue(t, "worker-1")
-			l.WaitForReason(t, op.ID, "server worker-1 to be free")
-			wantLogInOrder(t, l, l.WaitSuccess(t, op.ID), "attempt 2 of 3", "rescue system answers")
+			l.WaitForReason(t, op.ID, "server worker-1 to be available")
+			wantLogInOrder(t, l, l.WaitSuccess(t, op.ID), "attempt 2 of 3", "rescue system responds")
 		})
 	})
 	t.Run("Hetzner works on it while its rescue system does not come", func(t *testing.T) {
@@ -250,10 +250,10 @@ func TestObstaclesToARestartAreReported(t *testing.T) {
 			l.Machine(t, "worker-1").SetFaults(func(f *world.Faults) { f.RescueBootHangs = true })
 			l.StartEngine(t, workflow.Options{})
 			op := l.StartRescue(t, "worker-1")
-			l.WaitForReason(t, op.ID, "the rescue system to answer SSH")
+			l.WaitForReason(t, op.ID, "the rescue system to respond to SSH")
 			l.Sim.Cloud.LockServer(l.Machine(t, "worker-1"), "migrating", 10*time.Hour)
 			op = l.Wait(t, op.ID, 10*time.Minute)
-			if own := "waited " + fleet.FormatDuration(l.Ops.Paced(operation.BusyTimeout)) + " for server worker-1 to be free"; op.State != fleet.Failed || !strings.Contains(op.Error, own) {
+			if own := "waited " + fleet.FormatDuration(l.Ops.Paced(operation.BusyTimeout)) + " for server worker-1 to be available"; op.State != fleet.Failed || !strings.Contains(op.Error, own) {
 				t.Errorf("it is %s, and does not say that it %s: %s", op.State, own, op.Error)
 			}
 		})
@@ -269,7 +269,7 @@ func TestObstaclesToARestartAreReported(t *testing.T) {
 			l.CreateCluster(t, []string{"control-plane-1"}, nil)
 			l.StartEngine(t, workflow.Options{})
 			op := l.WaitSuccess(t, l.StartRescue(t, "worker-1").ID)
-			wantLogInOrder(t, l, op, "rescue system answers at "+m.Addresses()[1].String()) // ::2; an installed system has ::1
+			wantLogInOrder(t, l, op, "rescue system responds at "+m.Addresses()[1].String()) // ::2; an installed system has ::1
 		})
 	})
 }

@@ -67,7 +67,7 @@ func TestARetryDoesNotTrustWhatAnEarlierAttemptWrote(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, line := range log {
-			if strings.Contains(line.Text, "waiting for the write of an earlier attempt") && line.Step != "read the facts" {
+			if strings.Contains(line.Text, "waiting for an earlier attempt to finish writing") && line.Step != "read the facts" {
 				t.Errorf("%s: %s", line.Step, line.Text)
 			}
 		}
@@ -235,7 +235,7 @@ func TestAnUpgradeThatIsTriedAgainInstallsWhatIsWantedNow(t *testing.T) {
 		a.FaultRand, a.InstallersSucceed, a.PullTime = rand.New(rand.NewPCG(1, 1)), true, time.Minute
 		a.StartEngine(t, workflow.Options{})
 		op := a.RunToStep(t, verb.Upgrade.Kind, "worker-1", `{"yes": true, "to": "v1.14.1"}`, "fetch the installer")
-		a.WaitForReason(t, op.ID, "to fetch the installer")
+		a.WaitForReason(t, op.ID, "to pull the installer")
 		if err := a.Ops.Cancel(t.Context(), "test", op.ID); err != nil {
 			t.Fatal(err)
 		}

@@ -37,7 +37,7 @@ func TestAFailedInstallIsTriedAgainFromWhereverItStopped(t *testing.T) {
 			}, "check the records",
 		},
 		{
-			"no rescue system", func(_ *operationtest.Lab, m *world.Machine) {
+			"not a rescue system", func(_ *operationtest.Lab, m *world.Machine) {
 				m.SetFaults(func(f *world.Faults) { f.RescueBootHangs = true })
 			},
 			func(_ *operationtest.Lab, m *world.Machine) {
@@ -147,7 +147,7 @@ func TestASupersededInstallIsNotRetried(t *testing.T) {
 				t.Errorf("%s: %v; hint: %s", why, err, fleet.HintOf(err))
 			}
 		}
-		refused("a later one was ordered", first.ID, "installed once more", second.ID)
+		refused("a later one was ordered", first.ID, "installed again", second.ID)
 
 		other, err := l.Manager.CreateCluster(t.Context(), "test", client.NewCluster{Name: "other", Endpoint: c.Endpoint, Secrets: string(c.Secrets)})
 		if err != nil {
@@ -162,7 +162,7 @@ func TestASupersededInstallIsNotRetried(t *testing.T) {
 			t.Fatal(err)
 		}
 		l.WaitSuccess(t, second.ID)
-		refused("it is a node by now", first.ID, "is a node", "--cluster ''")
+		refused("it is a node by now", first.ID, "is already a node", "--cluster ''")
 	})
 }
 

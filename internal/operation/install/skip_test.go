@@ -107,7 +107,7 @@ func TestAnInstallGoesOnWithoutKubernetes(t *testing.T) {
 			t.Errorf("skipped: %q", skipped)
 		}
 		events, err := l.Store.Events(t.Context(), store.EventFilter{Verb: "operation.skip", TargetID: op.ID})
-		if err != nil || len(events) != 2 || events[0].Actor != "anna" || !strings.Contains(events[0].Text, "gets none of its labels") {
+		if err != nil || len(events) != 2 || events[0].Actor != "anna" || !strings.Contains(events[0].Text, "labels and taints are set later") {
 			t.Errorf("events %+v, %v", events, err)
 		}
 		s, err := l.Store.Server(t.Context(), op.ServerID)

@@ -37,7 +37,7 @@ func TestServersThatKeptTheirTalosGetTheVersionAndSchematicOfTheirInstall(t *tes
 			t.Errorf("cp-1 is %s", state)
 		}
 		l.Retry(t, id)
-		wantLogInOrder(t, l, l.WaitSuccess(t, id), "nothing is deleted", "!restarts for its upgrade", "!will be lost")
+		wantLogInOrder(t, l, l.WaitSuccess(t, id), "nothing is deleted", "!is rebooting to upgrade", "!will be lost")
 
 		// An earlier release upgraded the node after its join.
 		err = l.Store.UpdateAndFence(ctx, id, func(fleet.Operation) (workflow.Change, error) {

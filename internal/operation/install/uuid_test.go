@@ -61,7 +61,7 @@ func TestABadUUIDIsOverriddenByMETAOnceAndForAll(t *testing.T) {
 		if s.UUIDOverride == "" || fleet.CheckUUID(s.Name, s.UUIDOverride) != nil || s.NodeUUID() != s.UUIDOverride || s.LastNodeUUID != s.UUIDOverride {
 			t.Fatalf("the override is %q, it ran as %q", s.UUIDOverride, s.LastNodeUUID)
 		}
-		wantLogInOrder(t, l, op, "META gives it UUID "+s.UUIDOverride+" instead", "config handed over to UUID "+s.UUIDOverride)
+		wantLogInOrder(t, l, op, "META overrides it with UUID "+s.UUIDOverride, "config delivered to UUID "+s.UUIDOverride)
 		if got := uuidFromMeta(t, m); got != s.UUIDOverride {
 			t.Errorf("META says %q", got)
 		}
@@ -88,7 +88,7 @@ func TestABadUUIDIsOverriddenByMETAOnceAndForAll(t *testing.T) {
 		if err := l.Ops.Cancel(t.Context(), "test", op.ID); err != nil {
 			t.Fatal(err)
 		}
-		wantLogInOrder(t, l, op, "META gives it UUID "+s.UUIDOverride+" in place of its board's")
+		wantLogInOrder(t, l, op, "META sets UUID "+s.UUIDOverride+" in place of the mainboard's")
 		if again := l.Server(t, "worker-1"); again.UUIDOverride != s.UUIDOverride {
 			t.Errorf("the override became %q", again.UUIDOverride)
 		}
@@ -166,14 +166,14 @@ func TestANodeIsRecoveredAfterItsBoardWasExchanged(t *testing.T) {
 			t.Fatal(err)
 		}
 		seen := l.WaitSuccess(t, l.StartRescue(t, "control-plane-1").ID)
-		wantLogInOrder(t, l, seen, "the mainboard was replaced", "Talos ran here by UUID "+old.LastNodeUUID+", and the board's is "+board, "server recover-uuid control-plane-1")
+		wantLogInOrder(t, l, seen, "the mainboard was replaced", "Talos last ran here with UUID "+old.LastNodeUUID+", but the mainboard now has "+board, "server recover-uuid control-plane-1")
 		written := m.Disks[0].BytesWritten()
 		op, err := l.InstallOps.RecoverUUID(t.Context(), "test", "control-plane-1", "")
 		if err != nil {
 			t.Fatal(err)
 		}
 		op = l.WaitSuccess(t, op.ID)
-		wantLogInOrder(t, l, op, "Talos is on disk", "META gives Talos "+old.LastNodeUUID, "runs by UUID "+old.LastNodeUUID+" again", "is Ready")
+		wantLogInOrder(t, l, op, "Talos is on disk", "META restores the previous "+old.LastNodeUUID, "is running with UUID "+old.LastNodeUUID+" again", "is Ready")
 		s := l.Server(t, "control-plane-1")
 		if s.UUIDOverride != old.LastNodeUUID || s.LastNodeUUID != old.LastNodeUUID || s.Facts.UUID != board || s.State != fleet.Ready || uuidFromMeta(t, m) != old.LastNodeUUID {
 			t.Errorf("override %q, ran as %q, board %q, state %s, META %q", s.UUIDOverride, s.LastNodeUUID, s.Facts.UUID, s.State, uuidFromMeta(t, m))
@@ -200,7 +200,7 @@ func TestAnImpossibleUUIDRecoveryIsRefused(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if op = l.Wait(t, op.ID, 30*time.Second); op.State != fleet.Failed || !strings.Contains(op.Error, "no disk of server worker-1 has a Talos on it") {
+		if op = l.Wait(t, op.ID, 30*time.Second); op.State != fleet.Failed || !strings.Contains(op.Error, "no disk of server worker-1 has Talos installed") {
 			l.LogOperation(t, op)
 			t.Errorf("%s: %s", op.State, op.Error)
 		}

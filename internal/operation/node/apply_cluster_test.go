@@ -47,7 +47,7 @@ func checkApplyCluster(t *testing.T, l *operationtest.Lab) {
 	l.SetPatch(t, "swap", "machine: {sysctls: {vm.swappiness: \"7\"}}")
 	l.RunPod(t, "worker-1", "stays", map[string]string{"stays": "yes"})
 	op := order("test", `{"mode": "reboot", "yes": true}`)
-	asks := l.WaitUntil(t, op.ID, 60*time.Second, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "question of worker-1") })
+	asks := l.WaitUntil(t, op.ID, 60*time.Second, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "your input on worker-1") })
 	l.WantLog(t, asks, "worker-1 asks:", "pod default/stays", "talos-manager operation approve "+each(op)[0].ID)
 	if err := l.Ops.Cancel(t.Context(), "test", op.ID); err != nil {
 		t.Fatal(err)
@@ -74,7 +74,7 @@ func checkApplyCluster(t *testing.T, l *operationtest.Lab) {
 	if d := l.ConfigDiff(t); d != "" {
 		t.Errorf("the nodes differ in %s", d)
 	}
-	l.WantLog(t, l.WaitSuccess(t, order("test", `{"yes": true}`).ID), "run the machine config of the settings already")
+	l.WantLog(t, l.WaitSuccess(t, order("test", `{"yes": true}`).ID), "already run the saved machine config")
 }
 
 // Talos accepts a config that cuts the node off, or that keeps its kubelet from starting. Kubernetes reports the node as healthy
@@ -83,8 +83,8 @@ func TestARollOutStopsAtTheFirstNodeThatItsConfigBreaks(t *testing.T) {
 	tier.Integration(t, tier.Slow)
 	t.Parallel()
 	for _, c := range []struct{ what, patch, why string }{
-		{"cut off", "machine: {sysctls: {net.ipv4.ip_forward: \"0\"}}", "Talos on worker-1 to answer with its new config"},
-		{"kubelet gone", "apiVersion: v1alpha1\nkind: KubeletConfig\nextraArgs: {max-pods: '3000000000'}\n", `to report to Kubernetes; the kubelet of worker-1 fails: task "kubelet" failed: exit code 1`},
+		{"cut off", "machine: {sysctls: {net.ipv4.ip_forward: \"0\"}}", "Talos on worker-1 to respond with its new config"},
+		{"kubelet gone", "apiVersion: v1alpha1\nkind: KubeletConfig\nextraArgs: {max-pods: '3000000000'}\n", `to report to Kubernetes; the kubelet on worker-1 is failing: task "kubelet" failed: exit code 1`},
 	} {
 		t.Run(c.what, func(t *testing.T) {
 			t.Parallel()

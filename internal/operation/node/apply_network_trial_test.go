@@ -61,15 +61,15 @@ func TestAChangeOfTheNetworkIsProvenOnOneNodeFirst(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.NewWithRunningCluster(t, workflow.Options{}, "control-plane-1", "worker-1", "worker-2")
-		const yes, tries = `{"yes": true}`, "tries the config"
+		const yes, tries = `{"yes": true}`, "runs the config in try mode"
 
 		// The first node reverts the change, and the second never gets it.
 		l.SetPatch(t, "firewall", firewallPatch(otherNetwork))
-		wantQuestion(t, l, verb.Apply, "worker-1", ``, "applied on trial")
+		wantQuestion(t, l, verb.Apply, "worker-1", ``, "applied in try mode")
 		first := l.Start(t, verb.Apply, "worker-1", yes)
-		l.WaitForReason(t, first.ID, "the new config to be in effect")
+		l.WaitForReason(t, first.ID, "the new config to take effect")
 		second := l.Start(t, verb.Apply, "worker-2", yes)
-		wantFailure(t, l, first, "has taken it back", `patch "firewall"`, "port 50000", "operation retry "+first.ID)
+		wantFailure(t, l, first, "reverted to the previous one", `patch "firewall"`, "port 50000", "operation retry "+first.ID)
 		wantFailure(t, l, second, "worker-1, which went first", "operation show "+first.ID)
 		if l.LogContains(t, second.ID, tries) {
 			t.Error("the second node has tried it")
@@ -78,11 +78,11 @@ func TestAChangeOfTheNetworkIsProvenOnOneNodeFirst(t *testing.T) {
 
 		// A user cannot keep the change either, and a staged one does not survive until the next boot.
 		applyConfig(t, l, "test", "worker-1", `{"yes": true, "mode": "try"}`)
-		wantFailure(t, l, l.Start(t, verb.Keep, "worker-1", ``), "tries no machine config")
-		wantQuestion(t, l, verb.Apply, "worker-1", `{"mode": "staged"}`, "cannot be applied on trial, because it waits for the next boot")
+		wantFailure(t, l, l.Start(t, verb.Keep, "worker-1", ``), "has no machine config in try mode")
+		wantQuestion(t, l, verb.Apply, "worker-1", `{"mode": "staged"}`, "Try mode is unavailable, because the change is staged for the next boot")
 		applyConfig(t, l, "test", "worker-1", `{"yes": true, "mode": "staged"}`)
-		wantQuestion(t, l, verb.RebootCluster, "prod", `{"nodes": "role=worker"}`, "waits for this reboot, and can cut a node off: one node goes first")
-		wantFailure(t, l, l.Start(t, verb.Apply, "worker-1", yes), "has taken it back")
+		wantQuestion(t, l, verb.RebootCluster, "prod", `{"nodes": "role=worker"}`, "staged network change, which can cut a node off: one node goes first")
+		wantFailure(t, l, l.Start(t, verb.Apply, "worker-1", yes), "reverted to the previous one")
 		wantFirewall(t, l, "worker-1", otherNetwork, false)
 
 		// Once the patch is fixed, both nodes get it.
@@ -91,14 +91,14 @@ func TestAChangeOfTheNetworkIsProvenOnOneNodeFirst(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, op := range []fleet.Operation{second, l.Start(t, verb.Apply, "worker-1", yes)} {
-			l.WantLog(t, l.WaitSuccess(t, op.ID), tries, "answers a new connection, and keeps the config")
+			l.WantLog(t, l.WaitSuccess(t, op.ID), tries, "accepts new connections and keeps the config")
 		}
 		wantFirewall(t, l, "worker-2", managersNetwork, true)
 
 		// Without a trial, a roll-out loses only one node, even though two may be down at once.
 		l.SetPatch(t, "firewall", firewallPatch(otherNetwork))
 		const reboots = `{"yes": true, "mode": "reboot", "nodes": "role=worker", "atOnce": "2", "pods": "leave"}`
-		wantQuestion(t, l, verb.ApplyCluster, "prod", reboots, "cannot be applied on trial, because it comes with a reboot. One node goes first")
+		wantQuestion(t, l, verb.ApplyCluster, "prod", reboots, "Try mode is unavailable, because the change needs a reboot. One node goes first")
 		rollout := l.Start(t, verb.ApplyCluster, "prod", reboots)
 		time.Sleep(l.Ops.Paced(2 * time.Hour))
 		all, err := l.Store.Operations(t.Context(), store.OperationFilter{ParentID: rollout.ID})

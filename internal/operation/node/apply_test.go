@@ -56,7 +56,7 @@ func checkApplyModes(t *testing.T, l *operationtest.Lab) {
 	if d := l.ConfigDiff(t); d != "" {
 		t.Errorf("it differs in %s", d)
 	}
-	l.WantLog(t, applyConfig(t, l, "test", name, ``), "runs the machine config of the settings already")
+	l.WantLog(t, applyConfig(t, l, "test", name, ``), "already runs the saved machine config")
 
 	// A trial ends by itself unless it is kept. Nothing else is applied meanwhile.
 	l.SetPatch(t, "swap", "machine: {sysctls: {vm.swappiness: \"2\"}}")
@@ -66,7 +66,7 @@ func checkApplyModes(t *testing.T, l *operationtest.Lab) {
 		t.Errorf("what it tries differs in %s", d)
 	}
 	l.SetPatch(t, "swap", "machine: {sysctls: {vm.swappiness: \"3\"}}")
-	refused(`{"yes": true}`, "or one on trial", "server reboot "+name)
+	refused(`{"yes": true}`, "staged or in try mode", "server reboot "+name)
 	time.Sleep(2 * l.WorldSecond() * 60)
 	if d := l.ConfigDiff(t); !strings.Contains(d, "vm.swappiness") {
 		t.Errorf("after the trial it differs in %q", d)
@@ -93,12 +93,12 @@ func checkApplyModes(t *testing.T, l *operationtest.Lab) {
 	l.SetPatch(t, "disks", "apiVersion: v1alpha1\nkind: VolumeConfig\nname: STATE\nencryption: {provider: luks2, keys: [{slot: 0, static: {passphrase: secret-phrase}}]}")
 	l.SetPatch(t, "etcd", "cluster: {etcd: {extraArgs: {quota-backend-bytes: \"2147483648\"}}}")
 	op := applyConfig(t, l, operationtest.CrashActor, name, `{"yes": true, "loseQuorum": true}`)
-	l.WantLog(t, op, "left as it is on the node: STATE is on its disk without encryption", "takes no new pods", "after a new boot", "In effect: cluster.etcd.extraArgs")
+	l.WantLog(t, op, "left unchanged on the node: STATE is on its disk without encryption", "is now cordoned", "reachable after the reboot", "In effect: cluster.etcd.extraArgs")
 	wantPendingReboot(t, l, name, "")
 	if d := l.ConfigDiff(t); !strings.HasPrefix(d, "VolumeConfig STATE") || strings.Contains(d, "etcd") {
 		t.Errorf("it differs in %s", d)
 	}
-	l.WantLog(t, applyConfig(t, l, "test", name, `{"yes": true}`), "left as it is on the node", "runs the machine config of the settings already")
+	l.WantLog(t, applyConfig(t, l, "test", name, `{"yes": true}`), "left unchanged on the node", "already runs the saved machine config")
 
 	// A node whose install has stopped also gets its config, which may have been the cause.
 	becomes := func(from, to fleet.State) {
@@ -113,8 +113,8 @@ func checkApplyModes(t *testing.T, l *operationtest.Lab) {
 	l.SetPatch(t, "etcd", "cluster: {etcd: {extraArgs: {quota-backend-bytes: \"3221225472\"}}}")
 	refused(`{"yes": true}`, "has no quorum") // etcd runs on it, whatever its recorded state
 	op = applyConfig(t, l, "test", name, `{"yes": true, "loseQuorum": true}`)
-	l.WantLog(t, op, "Talos was told to restart", "In effect: cluster.etcd.extraArgs")
-	if l.LogContains(t, op.ID, "takes no new pods") {
+	l.WantLog(t, op, "requested a reboot from Talos", "In effect: cluster.etcd.extraArgs")
+	if l.LogContains(t, op.ID, "is now cordoned") {
 		t.Error("a server that is no node was drained")
 	}
 	becomes(fleet.Broken, fleet.Ready)
@@ -145,8 +145,8 @@ func checkPatchTrial(t *testing.T, l *operationtest.Lab, name string) {
 	if err := begin(verb.Reboot.Kind, `{"yes": true, "pods": "leave", "loseQuorum": true}`); err != nil { // now the node does not report its boot config
 		t.Fatalf("%v; %s", err, fleet.HintOf(err))
 	}
-	operationtest.WantError(t, "nothing to keep", begin(verb.Keep.Kind, ""), "tries no machine config", "server apply "+name+" --mode=try")
-	operationtest.WantError(t, "a patch that is not tried", begin(verb.Apply.Kind, `{"patch": "machine: {}", "yes": true}`), "can only be tried", "patch add server/"+name)
+	operationtest.WantError(t, "nothing to keep", begin(verb.Keep.Kind, ""), "has no machine config in try mode", "server apply "+name+" --mode=try")
+	operationtest.WantError(t, "a patch that is not tried", begin(verb.Apply.Kind, `{"patch": "machine: {}", "yes": true}`), "can only be applied in try mode", "patch add server/"+name)
 	operationtest.WantError(t, "a wrong patch", begin(verb.Apply.Kind, `{"mode": "try", "patch": "machine: {sysctlz: {}}", "yes": true}`), "sysctlz", "")
 
 	// The patch is reverted, and the settings stay unchanged. Meanwhile it does not count as drift, and no other trial starts.
@@ -157,7 +157,7 @@ func checkPatchTrial(t *testing.T, l *operationtest.Lab, name string) {
 		t.Errorf("it runs the settings but for %q, and %q is saved", d, saved())
 	}
 	wantDifferingFields(t, l, name, 0)
-	operationtest.WantError(t, "a second trial", begin(verb.Apply.Kind, strings.Replace(order, "9", "8", 1)), "or one on trial", "")
+	operationtest.WantError(t, "a second trial", begin(verb.Apply.Kind, strings.Replace(order, "9", "8", 1)), "staged or in try mode", "")
 	if err := begin(verb.Revert.Kind, ""); err != nil {
 		t.Error(err)
 	}
@@ -173,7 +173,7 @@ func checkPatchTrial(t *testing.T, l *operationtest.Lab, name string) {
 	if d := l.ConfigDiff(t); d != "" || !strings.Contains(saved(), `"9"`) {
 		t.Errorf("kept, it differs in %q, and %q is saved", d, saved())
 	}
-	operationtest.WantError(t, "what is kept already", begin(verb.Keep.Kind, ""), "tries no machine config", "")
+	operationtest.WantError(t, "what is kept already", begin(verb.Keep.Kind, ""), "has no machine config in try mode", "")
 }
 
 // wantDifferingFields compares the configs and checks the recorded number of drifted fields on a node.
@@ -206,7 +206,7 @@ func checkApplyToOlderTalos(t *testing.T, l *operationtest.Lab, name string) {
 	if fleet.KindOf(err) != fleet.Refused || !strings.Contains(fleet.HintOf(err), "server apply "+name+" --mode=staged") {
 		t.Errorf("without a reboot: %v; %s", err, fleet.HintOf(err))
 	}
-	l.WantLog(t, applyConfig(t, l, "test", name, `{"mode": "staged", "yes": true}`), "not in effect before the next reboot", "server reboot "+name)
+	l.WantLog(t, applyConfig(t, l, "test", name, `{"mode": "staged", "yes": true}`), "staged until the next reboot", "server reboot "+name)
 	if d := l.ConfigDiff(t); !strings.Contains(d, "machine.files") {
 		t.Errorf("it runs what waits for its reboot: %q", d)
 	}
@@ -215,7 +215,7 @@ func checkApplyToOlderTalos(t *testing.T, l *operationtest.Lab, name string) {
 		t.Errorf("what it runs until its reboot: %v", err)
 	}
 	op := applyConfig(t, l, "test", name, `{"yes": true, "loseQuorum": true}`)
-	l.WantLog(t, op, "takes no new pods", "after a new boot")
+	l.WantLog(t, op, "is now cordoned", "reachable after the reboot")
 	if d := l.ConfigDiff(t); d != "" {
 		t.Errorf("it differs in %s", d)
 	}

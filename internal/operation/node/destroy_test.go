@@ -170,9 +170,9 @@ func TestAClusterIsDestroyedServerByServer(t *testing.T) {
 		l.own("control-plane-1", "control-plane-2", "control-plane-3", "worker-1", "worker-dead", "worker-last")
 		l.StartEngine(t, operationtest.CrashingEngineOptions())
 
-		l.wantRefusal(verb.DestroyCluster, "prod", "has server worker-by-hand", "leave first")
-		l.wantQuestion(verb.Destroy, "worker-by-hand", "NOT deleted", "account cloud goes on paying")
-		l.WantLog(t, l.destroy("worker-by-hand", agreed), "account cloud goes on paying")
+		l.wantRefusal(verb.DestroyCluster, "prod", "has server worker-by-hand", "detach them first")
+		l.wantQuestion(verb.Destroy, "worker-by-hand", "NOT deleted", "account cloud is billed")
+		l.WantLog(t, l.destroy("worker-by-hand", agreed), "account cloud is billed")
 		if s, _, err := l.api.Server.GetByName(t.Context(), "worker-by-hand"); s == nil || s.Status != hcloud.ServerStatusRunning {
 			t.Errorf("the server that was made by hand is %+v, %v", s, err)
 		}
@@ -180,7 +180,7 @@ func TestAClusterIsDestroyedServerByServer(t *testing.T) {
 		checkWorkerIsDeleted(l, "worker-1")
 
 		l.Machine(t, "worker-dead").CutPower()
-		l.wantRefusal(verb.Destroy, "worker-dead", "cannot be asked to leave", "server destroy worker-dead --lost")
+		l.wantRefusal(verb.Destroy, "worker-dead", "cannot ask Talos on worker-dead to leave", "server destroy worker-dead --lost")
 		l.destroy("worker-dead", `{"yes": true, "lost": true}`)
 
 		l.Sim.Cloud.DeleteServer(l.Machine(t, "control-plane-3"))
@@ -195,7 +195,7 @@ func TestAClusterIsDestroyedServerByServer(t *testing.T) {
 		}
 
 		l.wantRefusal(verb.Destroy, "control-plane-2", "the last control plane", "down prod")
-		l.wantQuestion(verb.DestroyCluster, "prod", "control-plane-2", "worker-last", "lost for good")
+		l.wantQuestion(verb.DestroyCluster, "prod", "control-plane-2", "worker-last", "permanently lost")
 		l.WaitSuccessAfterCrashes(t, l.StartAs(t, operationtest.CrashActor, verb.DestroyCluster, "prod", agreed).ID)
 		l.wantForgotten("control-plane-1", "control-plane-2", "control-plane-3", "worker-1", "worker-dead", "worker-last")
 		l.wantServers("worker-by-hand")
@@ -214,7 +214,7 @@ func checkWorkerIsDeleted(l cloudLab, name string) {
 	l.Sim.Cloud.AddFloatingIP(m, "shop")
 	l.Sim.Cloud.AddSnapshot(m, "friday", 10)
 	l.Sim.Cloud.KeepPrimaryIPv4(m)
-	l.wantQuestion(verb.Leave, name, "goes on costing", "server destroy "+name)
+	l.wantQuestion(verb.Leave, name, "still costs", "server destroy "+name)
 	l.wantQuestion(verb.Destroy, name, "Delete server "+name+" at Hetzner?", "volume data (100 GB)", "floating IP shop", "primary IP", "snapshot friday", "9.36 EUR net")
 
 	l.Sim.Cloud.Inject(hetzner.Fault{Method: http.MethodDelete, Path: "/servers/*", Status: http.StatusGatewayTimeout, Applied: true})
@@ -267,8 +267,8 @@ func TestServersWithoutAnOrderAreListedAndNotDeleted(t *testing.T) {
 			t.Errorf("%d alerts about %q", alerts(), all)
 		}
 		operationtest.WantError(t, "ordering", project.CheckAllKnown(ctx, l.Now()), "worker-1", "orphan list cloud")
-		l.wantRefusal(verb.Destroy, "worker-1", "has no order for it", "")
-		operationtest.WantError(t, "another manager's server", l.takeOver("theirs"), "lacks the labels of this manager", "")
+		l.wantRefusal(verb.Destroy, "worker-1", "did not create it", "")
+		operationtest.WantError(t, "another manager's server", l.takeOver("theirs"), "lacks this manager's labels", "")
 		l.must(errors.Join(l.takeOver("worker-1"), l.takeOver("worker-2"), project.CheckAllKnown(ctx, l.Now())))
 		if alerts() != 0 {
 			t.Error("the alert lasts")

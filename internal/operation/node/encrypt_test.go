@@ -39,7 +39,7 @@ func TestDisksOfRunningNodesAreEncrypted(t *testing.T) {
 		const nodeID = "{slot: 0, nodeID: {}}"
 		l.SetPatch(t, "state", volumePatch("STATE", "{slot: 0, tpm: {}}"))
 		_, err := l.Ops.Start(t.Context(), "test", verb.Encrypt.Kind, "worker-1", []byte(`{"yes": true}`))
-		operationtest.WantError(t, "a server without a TPM", err, "the server has no TPM", "choose another kind of key")
+		operationtest.WantError(t, "a server without a TPM", err, "the server has no TPM", "choose another key type")
 
 		l.SetPatch(t, "state", "machine: {}")
 		l.SetPatch(t, "ephemeral", volumePatch("EPHEMERAL", nodeID))
@@ -62,9 +62,9 @@ func TestDisksOfRunningNodesAreEncrypted(t *testing.T) {
 
 		l.SetPatch(t, "ephemeral", volumePatch("EPHEMERAL", "{slot: 0, static: {passphrase: of-a-test}}"))
 		op = encryptDisks(t, l, operationtest.CrashActor, "worker-1")
-		l.WantLog(t, op, "reboots with them (3 of 3)")
+		l.WantLog(t, op, "rebooting with the changed keys (3 of 3)")
 		wantEncrypted(t, l, "worker-1", "EPHEMERAL", "STATE")
-		if l.LogContains(t, op.ID, "of-a-test") || l.LogContains(t, op.ID, "Talos deletes") {
+		if l.LogContains(t, op.ID, "of-a-test") || l.LogContains(t, op.ID, "Talos is deleting") {
 			t.Error("it says the passphrase, or has deleted something")
 		}
 
@@ -73,7 +73,7 @@ func TestDisksOfRunningNodesAreEncrypted(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if op = l.Wait(t, op.ID, 5*time.Minute); op.State != fleet.Failed || !strings.Contains(op.Error, "does not get all keys of its settings onto its disks: STATE: ") {
+		if op = l.Wait(t, op.ID, 5*time.Minute); op.State != fleet.Failed || !strings.Contains(op.Error, "could not add all configured keys to its disks: STATE: ") {
 			l.LogOperation(t, op)
 			t.Errorf("with a key that nobody seals it is %s", op.State)
 		}
@@ -82,7 +82,7 @@ func TestDisksOfRunningNodesAreEncrypted(t *testing.T) {
 		encryptDisks(t, l, "test", "worker-1")
 		l.SetPatch(t, "state", "machine: {}")
 		l.SetPatch(t, "ephemeral", "machine: {}")
-		l.WantLog(t, encryptDisks(t, l, "test", "worker-1"), "Volumes STATE and EPHEMERAL are deleted, and recreated without encryption", "is in maintenance mode, and gets its machine config")
+		l.WantLog(t, encryptDisks(t, l, "test", "worker-1"), "Volumes STATE and EPHEMERAL are deleted, and recreated without encryption", "sent the machine config to worker-1 in maintenance mode")
 		wantEncrypted(t, l, "worker-1")
 		if text := l.ConfigDiff(t); text != "" {
 			t.Errorf("the nodes differ from the settings in %s", text)

@@ -82,7 +82,7 @@ func (o *Operations) cordonForOperation(ctx context.Context, run *workflow.Run, 
 			run.Log(ctx, "node %s was already cordoned, and stays cordoned", state.Node)
 			return downtimeKey.Set(ctx, run, state)
 		}
-		run.Log(ctx, "cordoned node %s", state.Node)
+		run.Log(ctx, "node %s is now cordoned", state.Node)
 		return nil
 	})
 }
@@ -103,7 +103,7 @@ func (o *Operations) releaseCordon(ctx context.Context, run *workflow.Run) error
 			return nil
 		}
 		if err == nil && (state.KeepCordon || !state.CordonedByOther) {
-			run.Log(ctx, "uncordoned node %s", state.Node)
+			run.Log(ctx, "node %s is now uncordoned", state.Node)
 		}
 		return err
 	})

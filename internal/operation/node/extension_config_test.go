@@ -23,7 +23,7 @@ func TestAnExtensionIsRefusedUntilTheNodeWouldBootWithItsServiceConfig(t *testin
 
 		wantRefusal("without the document", "recipe apply extension-service-config --layer cluster/prod --as agent-config --set service=agent")
 		l.SetPatch(t, "agent-config", "apiVersion: v1alpha1\nkind: ExtensionServiceConfig\nname: agent\nenvironment: [A=1]\n")
-		wantRefusal("only in the settings", "Apply them first: talos-manager cluster apply prod")
+		wantRefusal("only in the settings", "Apply it first: talos-manager cluster apply prod")
 
 		l.WaitSuccess(t, l.Start(t, verb.Apply, node, `{"mode": "staged", "yes": true}`).ID)
 		l.WantLog(t, l.WaitSuccess(t, l.Start(t, verb.InstallServerExtension, node, options).ID), "agent.")
@@ -34,7 +34,7 @@ func TestAnExtensionIsRefusedUntilTheNodeWouldBootWithItsServiceConfig(t *testin
 
 		// Another extension that does not fit keeps the node's image, but not the setting.
 		unfit := useExtension(t, l, "v1.0.0", managetest.ForTalos(t, ">= v1.14.0"))
-		l.WantLog(t, l.WaitSuccess(t, l.Start(t, verb.RemoveServerExtension, node, options).ID), "stays as it is until its next upgrade, because worker-1 cannot run Talos")
+		l.WantLog(t, l.WaitSuccess(t, l.Start(t, verb.RemoveServerExtension, node, options).ID), "is unchanged until its next upgrade, because worker-1 cannot run Talos")
 		wantSettings(t, l, node, unfit)
 		wantQuestionWith(t, l, verb.RemoveClusterExtension, "prod", options, "The image of worker-1 stays as it is")
 	})

@@ -70,7 +70,7 @@ func TestAnExtensionIsInstalledReplacedAndRemoved(t *testing.T) {
 		hello := extensionOptions("hello")
 
 		wantRefusal(t, l, verb.InstallClusterExtension, "prod", `{"extension": "hello"}`, "has no quorum", "extension install --cluster prod hello --lose-quorum")
-		wantQuestionWith(t, l, verb.InstallClusterExtension, "prod", hello, "Install extension hello v1.0.0 on 2 nodes of prod?", "hello v1.0.0 is added", "first, alone")
+		wantQuestionWith(t, l, verb.InstallClusterExtension, "prod", hello, "Install extension hello v1.0.0 on 2 nodes of prod?", "hello v1.0.0 is added", "a single node first")
 		wantSettings(t, l, "worker-1")
 
 		op := l.StartAs(t, operationtest.CrashActor, verb.InstallClusterExtension, "prod", hello)
@@ -86,11 +86,11 @@ func TestAnExtensionIsInstalledReplacedAndRemoved(t *testing.T) {
 		}
 
 		wantRefusal(t, l, verb.RemoveServerExtension, "worker-1", hello, "from its cluster", "extension remove --cluster prod hello")
-		wantQuestionWith(t, l, verb.InstallServerExtension, "worker-1", hello, "wins over version v1.0.0 of cluster prod", "hello v1.0.0 becomes v2.0.0")
+		wantQuestionWith(t, l, verb.InstallServerExtension, "worker-1", hello, "overrides version v1.0.0 of cluster prod", "hello v1.0.0 changes to v2.0.0")
 		l.WaitSuccessAfterCrashes(t, l.StartAs(t, operationtest.CrashActor, verb.InstallServerExtension, "worker-1", hello).ID)
 		wantInstalled(t, l, "worker-1", v2)
 
-		wantQuestionWith(t, l, verb.RemoveClusterExtension, "prod", hello, "Remove extension hello from 1 node of prod?", "keep their own extension hello, which wins over the cluster's: worker-1")
+		wantQuestionWith(t, l, verb.RemoveClusterExtension, "prod", hello, "Remove extension hello from 1 node of prod?", "keep their version of extension hello, which overrides the cluster's: worker-1")
 		l.WaitSuccess(t, l.Start(t, verb.RemoveClusterExtension, "prod", hello).ID)
 		wantInstalled(t, l, "control-plane-1")
 		wantInstalled(t, l, "worker-1", v2)
@@ -119,15 +119,15 @@ func TestAFaultyExtensionReachesOneNodeOnly(t *testing.T) {
 		}
 		wantRefusal(t, l, verb.InstallServerExtension, "worker-2", extensionOptions("hello"), "is busy with operation "+op.ID, "operation cancel")
 		wantRefusal(t, l, verb.InstallClusterExtension, "prod", extensionOptions("hello"), "", "")
-		wantRefusal(t, l, verb.Upgrade, "worker-2", keepVersion, "has not yet seen work on any node", "operation cancel "+op.ID)
-		operationtest.WantError(t, "an install", l.Ops.CheckExtensions(t.Context(), l.Server(t, "worker-2"), nil, "v1.14.1", []fleet.Extension{hello}), "has not yet seen work", "")
+		wantRefusal(t, l, verb.Upgrade, "worker-2", keepVersion, "has not verified on any node", "operation cancel "+op.ID)
+		operationtest.WantError(t, "an install", l.Ops.CheckExtensions(t.Context(), l.Server(t, "worker-2"), nil, "v1.14.1", []fleet.Extension{hello}), "has not verified", "")
 
 		if err := l.Ops.Approve(t.Context(), "test", op.ID, "stop"); err != nil {
 			t.Fatal(err)
 		}
 		l.WantLog(t, l.WaitUntil(t, op.ID, time.Minute, workflowtest.InState(fleet.Failed)), "the previous setting is restored")
 		wantInstalled(t, l, "worker-2")
-		operationtest.WantError(t, "a retry", l.Ops.Retry(t.Context(), "test", op.ID), "worker-1 got a new image first, and does not answer", "operation show")
+		operationtest.WantError(t, "a retry", l.Ops.Retry(t.Context(), "test", op.ID), "worker-1 was the first node with a new image, and is unreachable", "operation show")
 
 		first.SetFaults(func(f *world.Faults) { f.OwnExtensionsBreakBoot = false })
 		wantWorkerImage(t, l, "v1.14.1", hello)
@@ -150,7 +150,7 @@ func TestAStoppedOperationRestoresTheSettingUnlessANodeIsDone(t *testing.T) {
 		worker := l.Machine(t, "worker-1")
 
 		op := l.Start(t, verb.InstallClusterExtension, "prod", extensionOptions("hello"))
-		l.WaitForReason(t, op.ID, "worker-1 to be done")
+		l.WaitForReason(t, op.ID, "worker-1 to finish")
 		if err := rollout.New(l.Ops).Stop(t.Context(), "test", op.ID); err != nil {
 			t.Fatal(err)
 		}
@@ -240,7 +240,7 @@ func TestServersThatAreNoNodesOnlyGetTheSetting(t *testing.T) {
 
 		wantRefusal(t, l, verb.InstallClusterExtension, "prod", extensionOptions("arm"), "has no files for amd64", "")
 		wantRefusal(t, l, verb.InstallServerExtension, "control-plane-1", extensionOptions("arm"), "has no files for amd64", "")
-		wantRefusal(t, l, verb.InstallClusterExtension, "prod", "{}", "no extension is named", "extension list")
+		wantRefusal(t, l, verb.InstallClusterExtension, "prod", "{}", "no extension specified", "extension list")
 
 		wantQuestionWith(t, l, verb.InstallClusterExtension, "prod", extensionOptions("hello"), "on cluster prod? Only the setting changes")
 		l.WaitSuccess(t, l.Start(t, verb.InstallClusterExtension, "prod", extensionOptions("hello")).ID)

@@ -46,7 +46,7 @@ func TestNodesThatLackTheirImageAreShownUntilTheUpgrade(t *testing.T) {
 		wantPendingUpgrade(t, l, "", "")
 
 		_, err := l.Manager.Assign(t.Context(), "test", "control-plane-1", client.AssignmentChange{PrivateIP: new("10.0.1.2")})
-		operationtest.WantError(t, "a control plane's address", err, "members of etcd", "server replace control-plane-1")
+		operationtest.WantError(t, "a control plane's address", err, "etcd members", "server replace control-plane-1")
 
 		checkOwnSchematic(t, l)
 		checkClusterSchematic(t, l)
@@ -90,7 +90,7 @@ func checkConfigInstaller(t *testing.T, l *operationtest.Lab) {
 	config := fleet.Config{Name: "own-build", Contents: fleet.Contents{InstallImage: installer}}
 	managetest.OK(l.Manager.SaveConfig(t.Context(), "test", config))(t)
 	assignWorker(t, l, client.AssignmentChange{Config: &config.Name})
-	wantPendingUpgrade(t, l, "worker-1 runs another image than", upgradeWorker)
+	wantPendingUpgrade(t, l, "worker-1 runs an image other than", upgradeWorker)
 
 	upgradeWorkerImage(t, l)
 	wantPendingUpgrade(t, l, "", "")
@@ -109,7 +109,7 @@ func checkUnknownInstaller(t *testing.T, l *operationtest.Lab) {
 	l.WaitSuccess(t, l.Start(t, verb.Rollback, "worker-1", `{"yes": true}`).ID) // forgets the installer
 	useInstaller("mirror", version)
 	wantPendingUpgrade(t, l, "", "")
-	wantSchematicNote(t, l, "config mirror names an installer, which replaces the schematic")
+	wantSchematicNote(t, l, "config mirror sets an installer, which overrides the schematic")
 	for _, c := range []struct {
 		to      string
 		reboots bool

@@ -101,7 +101,7 @@ func TestKubernetesIsUpgradedComponentByComponent(t *testing.T) {
 
 		op := l.WaitSuccessAfterCrashes(t, l.StartAs(t, operationtest.CrashActor, verb.Kubernetes, "prod", `{"to": "1.37.0", "yes": true}`).ID)
 		wantProxyImage(t, l, "registry.k8s.io/kube-proxy:v1.37.0")
-		l.WantLog(t, op, "all nodes have the images", "kube-apiserver v1.37.0 comes to control-plane-1, control-plane-2, control-plane-3", "kubelet v1.37.0 comes to worker-1, control-plane-1", "prod runs Kubernetes v1.37.0")
+		l.WantLog(t, op, "all nodes have the Kubernetes v1.37.0 images", "rolling out kube-apiserver v1.37.0 to control-plane-1, control-plane-2, control-plane-3", "rolling out kubelet v1.37.0 to worker-1, control-plane-1", "prod runs Kubernetes v1.37.0")
 		for _, name := range []string{"control-plane-1", "control-plane-2", "control-plane-3", "worker-1"} {
 			for component, version := range componentVersions(t, l, name) {
 				if version != "v1.37.0" {
@@ -172,14 +172,14 @@ func TestKubernetesGoesFirstWhereTheNextTalosNeedsThat(t *testing.T) {
 		operationtest.WantError(t, "a Talos that does not run its Kubernetes", err, "1.31.4 is too old", "--kubernetes-version=newest")
 		options := []byte(`{"talos": "newest", "kubernetes": "v1.32.4", "loseQuorum": true, "yes": true}`)
 		f, err := l.Ops.DryRun(t.Context(), verb.UpgradeCluster.Kind, "prod", options)
-		if err != nil || f.Problem != nil || !strings.Contains(f.Question.Text, "Talos v1.14.1 does not run Kubernetes v1.31.4, so that goes first.") {
+		if err != nil || f.Problem != nil || !strings.Contains(f.Question.Text, "Talos v1.14.1 does not support Kubernetes v1.31.4, so Kubernetes is upgraded first.") {
 			t.Fatalf("%v, %v: %s", err, f.Problem, f.Question.Text)
 		}
 		op, err := l.Ops.Start(t.Context(), operationtest.CrashActor, verb.UpgradeCluster.Kind, "prod", options)
 		if err != nil {
 			t.Fatal(err)
 		}
-		l.WantLog(t, l.WaitSuccessAfterCrashes(t, op.ID), "prod runs Kubernetes v1.32.4", "prod should run Talos v1.14.1")
+		l.WantLog(t, l.WaitSuccessAfterCrashes(t, op.ID), "prod runs Kubernetes v1.32.4", "the target version of prod is Talos v1.14.1")
 		if got := l.TalosVersion(t, "control-plane-1"); got != "v1.14.1" {
 			t.Errorf("it runs Talos %s", got)
 		}
@@ -202,20 +202,20 @@ func TestLeftoverObjectsAreDeletedOnlyOnRequest(t *testing.T) {
 			if err != nil || f.Problem != nil || !strings.Contains(f.Question.Text, words) {
 				t.Errorf("%s: %v, %v, %q", options, err, f.Problem, f.Question.Text)
 			}
-			if got := slices.ContainsFunc(f.Texts, func(c client.TextChange) bool { return c.Name == "Deployment kube-system/coredns is deleted" }); got != deleted {
+			if got := slices.ContainsFunc(f.Texts, func(c client.TextChange) bool { return c.Name == "pruned Deployment kube-system/coredns" }); got != deleted {
 				t.Errorf("%s: it shows %+v", options, f.Texts)
 			}
 		}
 		both := `{"talos": "current", "kubernetes": "v1.36.3", "prune": true, "loseQuorum": true}`
 		f, err := l.Ops.DryRun(t.Context(), verb.UpgradeCluster.Kind, "prod", []byte(both))
-		if err != nil || !strings.Contains(f.Question.Text, "these objects are deleted") {
+		if err != nil || !strings.Contains(f.Question.Text, "these objects are pruned") {
 			t.Errorf("an upgrade of the cluster asks %q: %v, %v", f.Question.Text, err, f.Problem)
 		}
-		says(`{"to": "v1.37.0"}`, "no machine config has them any more: Deployment kube-system/coredns, DaemonSet kube-system/kube-flannel (no other CNI", false)
-		says(`{"to": "v1.36.3", "prune": true}`, "these objects are deleted", true)
-		says(`{"to": "v1.37.0", "prune": true}`, "At the end, these objects are deleted, because Talos created them and no machine config has them any more: Deployment kube-system/coredns.", true)
+		says(`{"to": "v1.37.0"}`, "no longer in any machine config: Deployment kube-system/coredns, DaemonSet kube-system/kube-flannel (no other CNI", false)
+		says(`{"to": "v1.36.3", "prune": true}`, "these objects are pruned", true)
+		says(`{"to": "v1.37.0", "prune": true}`, "Finally, these objects are pruned, because Talos created them and they are no longer in any machine config: Deployment kube-system/coredns.", true)
 		l.WantLog(t, l.WaitSuccess(t, l.Start(t, verb.Kubernetes, "prod", `{"to": "v1.37.0", "prune": true, "yes": true}`).ID),
-			"Deployment kube-system/coredns is deleted", "kube-flannel is in no machine config any more, and stays: no other CNI")
+			"pruned Deployment kube-system/coredns", "kube-flannel is no longer in any machine config, but is kept: no other CNI")
 	})
 }
 
@@ -228,9 +228,9 @@ func TestAKubernetesUpgradeWaitsForEachComponentToStart(t *testing.T) {
 		node, words string
 		later       string // component that must still run the old version
 	}{
-		"the image of a part cannot be fetched": {func(f *world.Faults) { f.PodPullFails = fleet.Scheduler }, "control-plane-1", "kube-scheduler does not start: ImagePullBackOff", fleet.Kubelet},
+		"the image of a part cannot be fetched": {func(f *world.Faults) { f.PodPullFails = fleet.Scheduler }, "control-plane-1", "kube-scheduler fails to start: ImagePullBackOff", fleet.Kubelet},
 		"the kubelet runs on as it is":          {func(f *world.Faults) { f.KubeletIgnoresUpgrade = true }, "worker-1", "its kubelet still runs v1.36.3", ""},
-		"the image is new, the program is not":  {func(f *world.Faults) { f.StaleKubeBinaries = true }, "control-plane-1", "the program in it says that it is v1.36.3", fleet.Scheduler},
+		"the image is new, the program is not":  {func(f *world.Faults) { f.StaleKubeBinaries = true }, "control-plane-1", "its binary reports v1.36.3", fleet.Scheduler},
 	} {
 		t.Run(why, func(t *testing.T) {
 			t.Parallel()
@@ -305,7 +305,7 @@ func TestAnIncompatibleKubernetesUpgradeIsRefused(t *testing.T) {
 		l.SetPatch(t, "own-image", "apiVersion: v1alpha1\nkind: KubeletConfig\nimage: registry.example/kubelet:v1.36.3\n")
 		operationtest.WantError(t, "a patch that names a version", start(`{"to": "v1.37.0"}`), "gives kubelet the image registry.example/kubelet:v1.36.3", "machine-config explain control-plane-1")
 		l.SetPatch(t, "own-image", "machine: {sysctls: {vm.swappiness: \"7\"}}")
-		operationtest.WantError(t, "a node that differs", start(`{"to": "v1.37.0"}`), "do not run the machine config of the settings: control-plane-1", "cluster apply prod")
+		operationtest.WantError(t, "a node that differs", start(`{"to": "v1.37.0"}`), "have config drift: control-plane-1", "cluster apply prod")
 		l.SetPatch(t, "own-image", "machine: {}")
 
 		op := l.Start(t, verb.Kubernetes, "prod", `{"to": "v1.37.0"}`)
@@ -332,6 +332,6 @@ func TestAKubernetesUpgradeFailsIfAKubeletFallsBack(t *testing.T) {
 			n.RunningConfig, n.BootConfig = n.Configs[0], n.Configs[0]
 		})
 		op := l.Start(t, verb.Kubernetes, "prod", `{"to": "`+nextPatch+`", "yes": true}`)
-		l.WantFailure(t, op.ID, "the kubelet of worker-1 to run "+nextPatch, "cluster health prod")
+		l.WantFailure(t, op.ID, "the kubelet on worker-1 to run "+nextPatch, "cluster health prod")
 	})
 }

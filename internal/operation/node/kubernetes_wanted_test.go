@@ -39,15 +39,15 @@ func TestAnUpgradeOfKubernetesGoesBackWithinAMinor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := operationtest.NewSmallInSync(t, 1)
 		first := cancelHalfWay(t, a, verb.UpgradeCluster.Kind, `{"yes": true, "kubernetes": "`+nextPatch+`"}`, nextPatch)
-		if says := a.ClusterRecord(t).KubernetesProgress(nil); says != "half-way to "+nextPatch {
+		if says := a.ClusterRecord(t).KubernetesProgress(nil); says != "partially upgraded to "+nextPatch {
 			t.Errorf("the record says %q", says)
 		}
 		_, err := a.Manager.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{KubernetesVersion: new("v1.36.5")})
-		operationtest.WantError(t, "a third version", err, "only an upgrade can give it another target", "cluster upgrade-k8s prod --kubernetes-version=v1.36.5")
+		operationtest.WantError(t, "a third version", err, "only an upgrade can change the target", "cluster upgrade-k8s prod --kubernetes-version=v1.36.5")
 
 		back := `{"yes": true, "to": "` + operationtest.SmallKubernetes + `"}`
 		f, err := a.Ops.DryRun(t.Context(), verb.Kubernetes.Kind, "prod", []byte(back))
-		if err != nil || !strings.Contains(f.Question.Text, "Take Kubernetes of prod back to v1.36.3?") {
+		if err != nil || !strings.Contains(f.Question.Text, "Downgrade Kubernetes on prod to v1.36.3?") {
 			t.Errorf("it asks %q: %v, %v", f.Question.Text, err, f.Problem)
 		}
 		a.WaitSuccessAfterCrashes(t, a.Start(t, verb.Kubernetes, "prod", back).ID)
@@ -55,7 +55,7 @@ func TestAnUpgradeOfKubernetesGoesBackWithinAMinor(t *testing.T) {
 		if says := a.ClusterRecord(t).KubernetesProgress(nil); says != "" {
 			t.Errorf("the record says %q", says)
 		}
-		operationtest.WantError(t, "a retry of what was given up", a.Ops.Retry(t.Context(), "test", first.ID), "v1.36.4 is not wanted any more", "--kubernetes-version=v1.36.3")
+		operationtest.WantError(t, "a retry of what was given up", a.Ops.Retry(t.Context(), "test", first.ID), "v1.36.4 is no longer the target version", "--kubernetes-version=v1.36.3")
 	})
 }
 
@@ -75,7 +75,7 @@ func TestAKubernetesDowngradeWaitsForEveryControlPlane(t *testing.T) {
 			n.RunningConfig, n.BootConfig = ahead, ahead // as if it had been left out
 			return op.State.IsFinal() || strings.Contains(op.WaitingFor, "its machine config has kube-apiserver v1.36.4")
 		})
-		if says := a.ClusterRecord(t).KubernetesProgress(nil); op.State.IsFinal() || says != "half-way back from v1.36.4" {
+		if says := a.ClusterRecord(t).KubernetesProgress(nil); op.State.IsFinal() || says != "partially rolled back from v1.36.4" {
 			t.Errorf("it is %s, and the record says %q", op.State, says)
 		}
 	})
@@ -86,7 +86,7 @@ func TestComponentsLeftAheadAreDowngradedOrReported(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		a := operationtest.NewSmallInSync(t, 1)
-		for _, tc := range []struct{ ahead, says string }{{nextPatch, "half-way back from v1.36.4"}, {"v1.37.0", "half-way to v1.37.0"}} {
+		for _, tc := range []struct{ ahead, says string }{{nextPatch, "partially rolled back from v1.36.4"}, {"v1.37.0", "partially upgraded to v1.37.0"}} {
 			if err := a.Store.SetKubernetesVersions(t.Context(), a.Cluster, operationtest.SmallKubernetes, "", fleet.KubernetesUpgrade{Version: tc.ahead, Components: []string{fleet.APIServer}}); err != nil {
 				t.Fatal(err)
 			}
@@ -97,8 +97,8 @@ func TestComponentsLeftAheadAreDowngradedOrReported(t *testing.T) {
 		}
 
 		_, err := a.Manager.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{KubernetesVersion: new(operationtest.SmallKubernetes)})
-		operationtest.WantError(t, "an update to the minor before", err, "cannot go back to an older minor", "cluster upgrade-k8s prod")
+		operationtest.WantError(t, "an update to the minor before", err, "cannot return to an older minor", "cluster upgrade-k8s prod")
 		_, err = a.Ops.Start(t.Context(), "test", verb.Kubernetes.Kind, "prod", []byte(`{"to": "`+nextPatch+`"}`))
-		operationtest.WantError(t, "an upgrade to the minor before", err, "cannot go back to an older minor", "cluster upgrade-k8s prod")
+		operationtest.WantError(t, "an upgrade to the minor before", err, "cannot return to an older minor", "cluster upgrade-k8s prod")
 	})
 }

@@ -48,10 +48,10 @@ func checkReset(t *testing.T, l *operationtest.Lab, name string) {
 	_, err := l.Ops.Start(t.Context(), "test", verb.Reset.Kind, name, []byte(`{"volumes": "u-data"}`))
 	operationtest.WantError(t, "a volume that is not there", err, `no volume "u-data"`, "EPHEMERAL, STATE")
 	_, err = l.Ops.Start(t.Context(), "test", verb.Reset.Kind, name, []byte(`{"disks": "serial:X", "volumes": "none"}`))
-	operationtest.WantError(t, "a disk that is not there", err, `no other disk "serial:X"`, "beside its system disk")
+	operationtest.WantError(t, "a disk that is not there", err, `no other disk "serial:X"`, "besides its system disk")
 
 	op := reset("test", `{"volumes": "EPHEMERAL"}`)
-	if op = l.Wait(t, op.ID, 30*time.Second); op.State != fleet.Asking || !strings.Contains(op.Question.Text, "Talos deletes EPHEMERAL (") || !strings.Contains(op.Question.Text, "These volumes stay: STATE") {
+	if op = l.Wait(t, op.ID, 30*time.Second); op.State != fleet.Asking || !strings.Contains(op.Question.Text, "Talos deletes EPHEMERAL (") || !strings.Contains(op.Question.Text, "These volumes are kept: STATE") {
 		t.Fatalf("it is %s, and asks %q", op.State, op.Question.Text)
 	}
 	if err := l.Ops.Approve(t.Context(), "test", op.ID, name); err != nil {
@@ -66,7 +66,7 @@ func checkReset(t *testing.T, l *operationtest.Lab, name string) {
 	l.WaitUntil(t, op.ID, 60*time.Second, func(op fleet.Operation) bool { return op.Step == "wait until it is wiped" })
 	l.Machine(t, name).CutPower() // before anything is deleted
 	l.Machine(t, name).PowerOn()
-	if op = l.Wait(t, op.ID, 60*time.Second); op.State != fleet.Failed || !strings.Contains(op.Error, "is not wiped: it has rebooted, and runs as the same node") {
+	if op = l.Wait(t, op.ID, 60*time.Second); op.State != fleet.Failed || !strings.Contains(op.Error, "is not wiped: it rebooted and is running as the same node") {
 		l.LogOperation(t, op)
 		t.Fatalf("it came back with its data, and its reset is %s: %s", op.State, op.Error)
 	}
@@ -100,7 +100,7 @@ func checkResetLastControlPlane(t *testing.T, l *operationtest.Lab, name string)
 	op := l.StartAs(t, operationtest.CrashActor, verb.Reset, name, `{"yes": true, "wholeDisk": true, "loseQuorum": true}`)
 	l.WaitSuccessAfterCrashes(t, op.ID)
 	l.WantOutcome(t, op.ID, "Done, Node object not deleted") // no API server is left
-	if m := l.Machine(t, name); m.IsOn() || !l.LogContains(t, op.ID, "it is off") {
+	if m := l.Machine(t, name); m.IsOn() || !l.LogContains(t, op.ID, "is wiped and powered off") {
 		t.Errorf("with nothing to boot, it is on: %v", m.IsOn())
 	}
 	if _, err := l.Manager.Assign(t.Context(), "test", name, client.AssignmentChange{Cluster: new(string)}); err != nil {
@@ -139,7 +139,7 @@ func checkLostNodeLeaves(t *testing.T, l *operationtest.Lab, name string) {
 	operationtest.WantError(t, "one that answers", err, "is not lost", "talos-manager server leave "+name)
 	l.Machine(t, name).CutPower()
 	_, err = l.Ops.Start(t.Context(), "test", verb.Leave.Kind, name, nil)
-	operationtest.WantError(t, "one that does not answer", err, "cannot be asked to leave", "talos-manager server leave "+name+" --lost")
+	operationtest.WantError(t, "one that does not answer", err, "cannot ask Talos on "+name+" to leave", "talos-manager server leave "+name+" --lost")
 	l.LeaveAndVerify(t, "test", name, lost)
 	if s, err := l.Store.Server(t.Context(), name); err != nil || !strings.Contains(s.StateReason, "It was lost as a node") {
 		t.Errorf("nobody says what is still on it: %q, %v", s.StateReason, err)
@@ -218,7 +218,7 @@ func TestANodeThatCameBackIsNotLost(t *testing.T) {
 		a.Sleep(5 * time.Minute)
 
 		a.Retry(t, op.ID)
-		a.WantFailure(t, op.ID, "control-plane-3 is not lost: its Talos answers", "server leave control-plane-3")
+		a.WantFailure(t, op.ID, "control-plane-3 is not lost: its Talos API responds", "server leave control-plane-3")
 		wantServer(t, a, "control-plane-3", fleet.Ready, true)
 		if h := a.EtcdStatus(t).Health; h.Running != 3 {
 			t.Errorf("%d members of etcd run", h.Running)

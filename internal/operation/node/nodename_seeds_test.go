@@ -88,7 +88,7 @@ func (sc *renameScenario) saveNamePatch(t *testing.T, server string) {
 	patch := fleet.Patch{Name: "name", Text: fmt.Sprintf(namingPatches[sc.Rand.IntN(len(namingPatches))], name)}
 	_, err := sc.Manager.SetLayer(t.Context(), "test", layer, fleet.Contents{Patches: []fleet.Patch{patch}}, patches.SaveOptions{NextInstall: sc.Rand.IntN(2) == 0})
 	sc.RecordEvent("save %q in %s: %v", patch.Text, layer, err)
-	if err != nil && !strings.Contains(err.Error(), "knows the node by another name") {
+	if err != nil && !strings.Contains(err.Error(), "expects another name") {
 		sc.RecordViolation("refused for another reason: %v", err)
 	}
 }

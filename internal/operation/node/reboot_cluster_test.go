@@ -46,7 +46,7 @@ func TestNodesRebootForNewCertificatesOfTheirKubelets(t *testing.T) {
 
 		options := []byte(`{"ending": true, "loseQuorum": true, "yes": true}`)
 		f, err := l.Ops.DryRun(t.Context(), verb.RebootCluster.Kind, "prod", options)
-		if err != nil || f.Problem != nil || !strings.HasPrefix(f.Question.Text, "Reboot 2 nodes of prod? ") || !strings.Contains(f.Question.Text, "The certificate of its kubelet ends on ") {
+		if err != nil || f.Problem != nil || !strings.HasPrefix(f.Question.Text, "Reboot 2 nodes of prod? ") || !strings.Contains(f.Question.Text, "Its kubelet certificate expires on ") {
 			t.Errorf("it asks %q, %v, %v", f.Question.Text, f.Problem, err)
 		}
 		op, err := l.Ops.Start(t.Context(), "test", verb.RebootCluster.Kind, "prod", options)

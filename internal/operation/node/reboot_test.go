@@ -161,7 +161,7 @@ func TestAnOldBoardIsSwitchedOffAndOn(t *testing.T) {
 			return op
 		}
 		op := l.Wait(t, order(verb.Shutdown.Kind, "").ID, time.Minute)
-		if !strings.Contains(op.Question.Text, "server poweron old-board") || !strings.Contains(op.Question.Text, "press its button") {
+		if !strings.Contains(op.Question.Text, "server poweron old-board") || !strings.Contains(op.Question.Text, "press its power button") {
 			t.Errorf("it asks %q", op.Question.Text)
 		}
 		if err := l.Ops.Approve(t.Context(), "test", op.ID, "old-board"); err != nil {
@@ -214,7 +214,7 @@ func rebootWithPods(t *testing.T, l *operationtest.Lab) (id string) {
 	}
 
 	id = l.Start(t, verb.Reboot, "worker-1", "").ID
-	asks("will move to other nodes", "These cannot leave now: pod default/kept (disruption budget kept needs 1 healthy pods and has 1)")
+	asks("will move to other nodes", "Cannot be evicted now: pod default/kept (disruption budget kept needs 1 healthy pods and has 1)")
 	if err := l.Ops.Cancel(t.Context(), "test", id); err != nil {
 		t.Fatal(err)
 	}
@@ -243,7 +243,7 @@ func rebootWithPods(t *testing.T, l *operationtest.Lab) (id string) {
 	answer("leave")
 	l.WaitSuccess(t, id)
 	open("when it is back")
-	if !l.LogContains(t, id, "stay until the node stops them: pod default/kept") || !l.LogContains(t, id, "node worker-1 takes no new pods") {
+	if !l.LogContains(t, id, "stay until the node stops them: pod default/kept") || !l.LogContains(t, id, "node worker-1 is now cordoned") {
 		t.Error("nobody says what becomes of the pods")
 	}
 

@@ -45,7 +45,7 @@ func checkReplaceWorker(t *testing.T, l *operationtest.Lab) {
 		t.Fatal(err)
 	}
 	for _, tc := range []struct{ why, options, text, hint string }{
-		{"nobody", `{}`, "no server is named", "server replace worker-1 --with=NAME"},
+		{"nobody", `{}`, "no replacement server specified", "server replace worker-1 --with=NAME"},
 		{"a node", `{"with": "control-plane-1"}`, "runs as a node", "server list"},
 		{"one that answers", `{"with": "spare-1", "lost": true}`, "is not lost", "server replace worker-1 --with=spare-1"},
 	} {
@@ -71,7 +71,7 @@ func checkReplaceWorker(t *testing.T, l *operationtest.Lab) {
 // operation can be retried.
 func checkSuccessorDiskQuestion(t *testing.T, l *operationtest.Lab, op fleet.Operation) {
 	t.Helper()
-	asks := func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "question of spare-1") }
+	asks := func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "your input on spare-1") }
 	l.WaitUntil(t, op.ID, 15*time.Minute, asks)
 	all, err := l.Store.Operations(t.Context(), store.OperationFilter{ParentID: op.ID})
 	if err != nil || len(all) != 1 {
@@ -120,7 +120,7 @@ func checkReplaceLostNode(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
 	l.Machine(t, "control-plane-2").CutPower()
 	_, err := l.Ops.Start(t.Context(), "test", verb.Replace.Kind, "control-plane-2", []byte(`{"with": "spare-3"}`))
-	operationtest.WantError(t, "one that does not answer", err, "cannot be asked to leave", "server replace control-plane-2 --with=spare-3 --lost")
+	operationtest.WantError(t, "one that does not answer", err, "cannot ask Talos on control-plane-2 to leave", "server replace control-plane-2 --with=spare-3 --lost")
 	_, err = l.Ops.Start(t.Context(), "test", verb.Replace.Kind, "control-plane-3", []byte(`{"with": "spare-3"}`))
 	operationtest.WantError(t, "one that lives while another is lost", err, "is not healthy", "etcd status prod")
 
@@ -135,7 +135,7 @@ func checkReplaceLostNode(t *testing.T, l *operationtest.Lab) {
 func checkReplaceKeepingName(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
 	op := l.StartAs(t, operationtest.CrashActor, verb.Replace, "spare-1", `{"with": "worker-1", "keepName": true, "yes": true}`)
-	l.WaitUntil(t, op.ID, 15*time.Minute, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "question of worker-1") })
+	l.WaitUntil(t, op.ID, 15*time.Minute, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "your input on worker-1") })
 	if n := l.KubeNode(t, "spare-1"); !n.Ready || n.Unschedulable {
 		t.Errorf("while its successor asks, the old node is %+v", n)
 	}
@@ -212,7 +212,7 @@ func TestANodeStaysUntilItsSuccessorIsReady(t *testing.T) {
 			a.WaitUntil(t, leaveOp.ID, time.Hour, workflowtest.IsFinal)
 		})
 		op := a.Start(t, verb.Replace, "worker-1", `{"yes": true, "with": "spare-1"}`)
-		a.WantFailure(t, op.ID, "server spare-1, the replacement, is not in cluster prod any more", "server assign spare-1 --cluster prod")
+		a.WantFailure(t, op.ID, "the replacement server spare-1 is no longer in cluster prod", "server assign spare-1 --cluster prod")
 		wantServer(t, a, "spare-1", fleet.Known, false)
 		wantServer(t, a, "worker-1", fleet.Ready, true)
 		a.WantNotWiped(t, "worker-1")

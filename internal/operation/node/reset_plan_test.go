@@ -33,10 +33,10 @@ func TestAWipeDeletesOnlyWhatWasNamed(t *testing.T) {
 		wipe talos.ResetOptions
 		want string // in the error, or else in the question
 	}{
-		{"Talos wipes the disk of EPHEMERAL with its own", talos.ResetOptions{SystemDisk: true}, "and with it sdb2: keep that partition by leaving out --whole-disk. To lose it, name its disk: --disks serial:B"},
-		{"both disks are named", talos.ResetOptions{SystemDisk: true, Disks: []string{"/dev/sdb", "/dev/sdc"}}, "itself included: EPHEMERAL, STATE, u-data."},
+		{"Talos wipes the disk of EPHEMERAL with its own", talos.ResetOptions{SystemDisk: true}, "as well as sdb2: to keep that partition, omit --whole-disk. To wipe it, specify its disk: --disks serial:B"},
+		{"both disks are named", talos.ResetOptions{SystemDisk: true, Disks: []string{"/dev/sdb", "/dev/sdc"}}, "including itself: EPHEMERAL, STATE, u-data."},
 		{"the key of a volume is on STATE", talos.ResetOptions{Volumes: []string{"EPHEMERAL", "STATE"}}, "server reset db-1 --volumes=EPHEMERAL,STATE,u-data"},
-		{"a volume goes with its disk", talos.ResetOptions{Disks: []string{"/dev/sdc"}}, "Talos deletes u-data. It wipes the disks /dev/sdc. These volumes stay: EPHEMERAL, STATE."},
+		{"a volume goes with its disk", talos.ResetOptions{Disks: []string{"/dev/sdc"}}, "Talos deletes u-data. It wipes the disks /dev/sdc. These volumes are kept: EPHEMERAL, STATE."},
 	} {
 		p := wipePlan{ResetOptions: tc.wipe, volumes: volumes, otherDisks: others}
 		got := p.String()

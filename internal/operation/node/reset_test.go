@@ -29,7 +29,7 @@ func TestANodeThatAsksElsewhereForItsConfigLeaves(t *testing.T) {
 		l.Ops.URL = "http://new-manager.sim"
 
 		f, err := l.Ops.DryRun(t.Context(), verb.Leave.Kind, "worker-1", nil)
-		if err != nil || !strings.Contains(f.Question.Text, "its Talos asks bootconfig.sim:80 for a machine config") {
+		if err != nil || !strings.Contains(f.Question.Text, "it requests a machine config from bootconfig.sim:80") {
 			t.Errorf("%v, %v: %s", err, f.Problem, f.Question.Text)
 		}
 
@@ -44,10 +44,10 @@ func TestANodeThatAsksElsewhereForItsConfigLeaves(t *testing.T) {
 			}
 		}()
 		op := l.Start(t, verb.Leave, "worker-1", `{"yes": true}`)
-		l.WaitUntil(t, op.ID, time.Minute, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "a system with SSH answers") })
+		l.WaitUntil(t, op.ID, time.Minute, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "SSH responds at") })
 		ssh.Close()
 
-		l.WantLog(t, l.WaitSuccess(t, op.ID), "worker-1 is wiped: it is up and opens no API", "keeps asking bootconfig.sim:80")
+		l.WantLog(t, l.WaitSuccess(t, op.ID), "worker-1 is wiped: it is up without an API", "keeps requesting a machine config from bootconfig.sim:80")
 		if s := l.Server(t, "worker-1"); s.Assignment.Assigned() {
 			t.Errorf("it is still in cluster %s", s.Assignment.ClusterID)
 		}
@@ -69,7 +69,7 @@ func TestTheWaitAfterAWholeDiskWipeCanBeSkipped(t *testing.T) {
 		if err := a.Ops.SkipStep(t.Context(), "test", op.ID, "make sure that it stays off"); err != nil {
 			t.Fatal(err)
 		}
-		a.WantLog(t, a.WaitSuccess(t, op.ID), "These volumes stay: /dev/sdb-1.", "operation skip "+op.ID, "worker-1 is no node any more")
+		a.WantLog(t, a.WaitSuccess(t, op.ID), "These volumes are kept: /dev/sdb-1.", "operation skip "+op.ID, "worker-1 is no longer a node")
 	})
 }
 
@@ -90,7 +90,7 @@ func TestALeaveGoesOnWithANodeThatIsWipedAlready(t *testing.T) {
 		n := a.Node("worker-1")
 		a.hijackedAddress.Store(n.Machine.IPv4.String())
 		_, err := a.TryStart(t, verb.Leave.Kind, n.Name, `{"yes": true}`)
-		operationtest.WantError(t, "a stranger", err, "is not known to be server worker-1", "server leave worker-1 --lost")
+		operationtest.WantError(t, "a stranger", err, "cannot be identified as server worker-1", "server leave worker-1 --lost")
 		a.hijackedAddress.Store("")
 
 		a.Mu.Lock()
@@ -114,11 +114,11 @@ func TestALeaveGoesOnWithANodeThatIsWipedAlready(t *testing.T) {
 		a.Sleep(2 * time.Minute)
 
 		_, err = a.TryStart(t, verb.Replace.Kind, n.Name, `{"with": "spare-1"}`)
-		operationtest.WantError(t, "a replacement", err, "is wiped already", "server replace worker-1 --with=spare-1 --lost")
+		operationtest.WantError(t, "a replacement", err, "is already wiped", "server replace worker-1 --with=spare-1 --lost")
 		if err := a.Ops.Retry(t.Context(), "test", op.ID); err != nil {
 			t.Fatal(err)
 		}
-		a.WantLog(t, a.WaitSuccess(t, op.ID), "Talos on worker-1 has no machine config any more", "worker-1 belongs to no cluster")
+		a.WantLog(t, a.WaitSuccess(t, op.ID), "Talos on worker-1 has no machine config", "worker-1 is unassigned")
 		a.CheckRecords(t)
 		a.CheckFinalState(t)
 	})

@@ -36,7 +36,7 @@ func TestANodeThatMayRollBackGetsNoIncompatibleConfig(t *testing.T) {
 				}
 				continue
 			}
-			operationtest.WantError(t, "a node that may go back", f.Problem, "goes back to Talos v1.13.9 if something fails", "cluster health")
+			operationtest.WantError(t, "a node that may go back", f.Problem, "rolls back to Talos v1.13.9 if something fails", "cluster health")
 		}
 	})
 }
@@ -97,20 +97,20 @@ func TestARollbackUsesTheVersionOnTheDisk(t *testing.T) {
 		}
 		setWorkerConfig(t, a, operationtest.SmallKubernetes, false)
 		recordDiskVersions(t, a, "v1.14.0", "v1.14.0-rc.1")
-		back("after an upgrade", "from Talos v1.14.0 back to v1.14.0-rc.1?", "", "")
+		back("after an upgrade", "from Talos v1.14.0 to v1.14.0-rc.1?", "", "")
 		recordDiskVersions(t, a, "v1.14.1", "v1.14.0")
-		back("it went back by itself", "from Talos v1.14.0 back to v1.14.1?", "", "")
+		back("it went back by itself", "from Talos v1.14.0 to v1.14.1?", "", "")
 
 		recordDiskVersions(t, a, "v1.14.0", "v1.13.9")
 		setWorkerConfig(t, a, "v1.37.0", false)
-		back("Kubernetes has gone on", "", "Kubernetes never goes back: version of Kubernetes 1.37.0 is too new", "server upgrade worker-1")
+		back("Kubernetes has gone on", "", "Kubernetes cannot be downgraded: version of Kubernetes 1.37.0 is too new", "server upgrade worker-1")
 		setWorkerConfig(t, a, operationtest.SmallKubernetes, false)
 		back("a setting is too new", "", "is known since Talos v1.14", "server apply worker-1")
 		op := a.Start(t, verb.Upgrade, "worker-1", `{"yes": true, "pods": "stop", "image": "ghcr.io/siderolabs/installer:v1.14.0"}`)
 		a.WaitSuccess(t, op.ID)
-		back("the same version was installed once more", "back to the Talos v1.14.0 that it ran before this one?", "", "")
+		back("the same version was installed once more", "to its previous Talos v1.14.0 image?", "", "")
 		a.WaitSuccess(t, a.Start(t, verb.Rollback, "worker-1", `{"yes": true, "pods": "stop"}`).ID)
-		back("it has gone back to that", "back to the Talos v1.14.0 that it ran before this one?", "", "")
+		back("it has gone back to that", "to its previous Talos v1.14.0 image?", "", "")
 
 		boot, err := a.Ops.BootID(t.Context(), a.Server(t, "worker-1"))
 		if err != nil {
@@ -133,7 +133,7 @@ func TestARollbackUsesTheVersionOnTheDisk(t *testing.T) {
 		installer("earlier", "")
 		back("nobody heard it, and it has rebooted since", "", "may be half written", "server upgrade worker-1")
 		installer("earlier", failed+`, "untouched": true`)
-		back("it had written nothing", "back to the Talos v1.14.0 that it ran before this one?", "", "")
+		back("it had written nothing", "to its previous Talos v1.14.0 image?", "", "")
 	})
 }
 
@@ -157,7 +157,7 @@ func TestANodeThatMayRollBackKeepsNoIncompatibleConfig(t *testing.T) {
 			case err != nil:
 				t.Fatal(err)
 			case trial:
-				operationtest.WantError(t, "a node that may go back", f.Problem, "goes back to Talos v1.13.9 if something fails", "cluster health")
+				operationtest.WantError(t, "a node that may go back", f.Problem, "rolls back to Talos v1.13.9 if something fails", "cluster health")
 			case f.Problem != nil:
 				t.Errorf("it keeps its Talos, and may not keep its config: %v", f.Problem)
 			}

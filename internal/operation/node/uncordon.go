@@ -21,7 +21,7 @@ func (o *Operations) uncordon(ctx context.Context, run *workflow.Run, req operat
 		if err := k.Uncordon(ctx, req.Server.Hostname()); err != nil {
 			return err
 		}
-		run.Log(ctx, "uncordoned node %s", req.Server.Hostname())
+		run.Log(ctx, "node %s is now uncordoned", req.Server.Hostname())
 		return o.recordCordon(ctx, req, false)
 	})
 }

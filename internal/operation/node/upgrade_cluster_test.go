@@ -38,7 +38,7 @@ func TestAClusterIsUpgradedMinorByMinor(t *testing.T) {
 		if err != nil || f.Problem != nil {
 			t.Fatalf("%v, %v", err, f.Problem)
 		}
-		for _, words := range []string{"Upgrade 2 nodes of prod to Talos v1.14.1?", "Talos v1.12.4 becomes v1.14.1.", "All nodes go to Talos v1.13.9 first.", "talos/v1.13/", "talos/v1.14/"} {
+		for _, words := range []string{"Upgrade 2 nodes of prod to Talos v1.14.1?", "Talos v1.12.4 is upgraded to v1.14.1.", "All nodes are upgraded to Talos v1.13.9 first.", "talos/v1.13/", "talos/v1.14/"} {
 			if !strings.Contains(f.Question.Text, words) {
 				t.Errorf("it does not say %q: %s", words, f.Question.Text)
 			}
@@ -49,11 +49,11 @@ func TestAClusterIsUpgradedMinorByMinor(t *testing.T) {
 			t.Fatal(err)
 		}
 		// A node that is unreachable between the rounds is not left at the intermediate version.
-		l.WaitUntil(t, op.ID, time.Hour, func(op fleet.Operation) bool { return op.WaitingFor == "control-plane-1 to be done" })
+		l.WaitUntil(t, op.ID, time.Hour, func(op fleet.Operation) bool { return op.WaitingFor == "control-plane-1 to finish" })
 		l.UnreachableIP.Store(l.Machine(t, "worker-1").IPv4.String())
 		l.WaitUntil(t, op.ID, time.Hour, func(op fleet.Operation) bool { return op.WaitingFor == "worker-1 to be reachable" })
 		l.UnreachableIP.Store("")
-		l.WantLog(t, l.WaitSuccessAfterCrashes(t, op.ID), "prod should run Talos v1.14.1", "worker-1, control-plane-1", "continue with the next")
+		l.WantLog(t, l.WaitSuccessAfterCrashes(t, op.ID), "the target version of prod is Talos v1.14.1", "worker-1, control-plane-1", "continuing with the next")
 		for _, name := range []string{"control-plane-1", "worker-1"} {
 			if got := l.TalosVersion(t, name); got != "v1.14.1" {
 				t.Errorf("%s runs %s", name, got)
@@ -72,7 +72,7 @@ func TestAClusterIsUpgradedMinorByMinor(t *testing.T) {
 			t.Errorf("the cluster runs %s, and should run %s, %v", c.TalosVersion, c.WantedTalos, err)
 		}
 		f, err = l.Ops.DryRun(t.Context(), verb.UpgradeCluster.Kind, "prod", nil)
-		if err != nil || f.Problem != nil || f.Question.Text != "" || !strings.Contains(f.Question.Title, "run that Talos already") {
+		if err != nil || f.Problem != nil || f.Question.Text != "" || !strings.Contains(f.Question.Title, "already run that Talos version") {
 			t.Errorf("after it, it asks %+v, %v", f, err)
 		}
 	})

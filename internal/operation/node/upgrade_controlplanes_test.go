@@ -52,7 +52,7 @@ func TestControlPlanesAreUpgradedOneAfterTheOther(t *testing.T) {
 		}
 
 		_, err := l.Ops.Start(t.Context(), "test", verb.Rollback.Kind, names[0], nil)
-		operationtest.WantError(t, "an etcd that is too old for the data", err, "its etcd 3.6 cannot read the data, which has storage version 3.7", "etcd downgrade enable 3.6")
+		operationtest.WantError(t, "an etcd that is too old for the data", err, "its etcd 3.6 cannot read data with storage version 3.7", "etcd downgrade enable 3.6")
 		downgradeEtcd(t, l, c, names[0], "3.6")
 		checkControlPlaneRollback(t, l, names[0])
 	})

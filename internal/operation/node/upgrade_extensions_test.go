@@ -79,7 +79,7 @@ func TestOwnExtensionsStayThroughUpgradesAndRollbacks(t *testing.T) {
 		l.ConfigServer.Close() // the node never asks the manager
 
 		hello := useExtension(t, l, "v1.0.0")
-		wantPlan(t, l, verb.Upgrade, "worker-1", keepVersion, "keeps Talos v1.13.9", "Extension hello v1.0.0 is added.", "first of its hardware with this image")
+		wantPlan(t, l, verb.Upgrade, "worker-1", keepVersion, "keeps Talos v1.13.9", "Extension hello v1.0.0 is added.", "first node of its hardware model with this image")
 		l.WaitSuccessAfterCrashes(t, l.StartAs(t, operationtest.CrashActor, verb.Upgrade, "worker-1", keepVersion).ID)
 		wantWorkerImage(t, l, "v1.13.9", hello)
 		wantPlan(t, l, verb.Upgrade, "worker-1", keepVersion, "runs Talos v1.13.9 already")
@@ -108,7 +108,7 @@ func TestOwnExtensionsStayThroughUpgradesAndRollbacks(t *testing.T) {
 // checkRollbackOfExtension goes back to the same Talos version without the extension, and forth again.
 func checkRollbackOfExtension(t *testing.T, l *operationtest.Lab, hello fleet.Extension) {
 	t.Helper()
-	if w := wantPlan(t, l, verb.Rollback, "worker-1", confirmed); !strings.Contains(w, "will have no own extensions") || !strings.Contains(w, "server upgrade worker-1 --talos-version current") {
+	if w := wantPlan(t, l, verb.Rollback, "worker-1", confirmed); !strings.Contains(w, "will have no custom extensions") || !strings.Contains(w, "server upgrade worker-1 --talos-version current") {
 		t.Errorf("before it loses the extension, a rollback warns: %q", w)
 	}
 	runOnWorker(t, l, verb.Rollback.Kind, confirmed)
@@ -126,7 +126,7 @@ func checkRollbackOfExtension(t *testing.T, l *operationtest.Lab, hello fleet.Ex
 func checkChangedFiles(t *testing.T, l *operationtest.Lab) fleet.Extension {
 	t.Helper()
 	hello := useExtension(t, l, "v1.0.0", managetest.WithFile(t, "rootfs/usr/local/share/motd", "changed"))
-	wantPlan(t, l, verb.Upgrade, "worker-1", keepVersion, "Extension hello v1.0.0 gets other files.")
+	wantPlan(t, l, verb.Upgrade, "worker-1", keepVersion, "Extension hello v1.0.0 gets new files.")
 
 	l.RunPod(t, "worker-1", "kept", map[string]string{"kept": "yes"})
 	op := l.Wait(t, l.Start(t, verb.Upgrade, "worker-1", `{"to": "current", "yes": true}`).ID, time.Minute)
@@ -138,7 +138,7 @@ func checkChangedFiles(t *testing.T, l *operationtest.Lab) fleet.Extension {
 	if err := l.Ops.Approve(t.Context(), "test", op.ID, "leave"); err != nil {
 		t.Fatal(err)
 	}
-	l.WantLog(t, l.WaitSuccess(t, op.ID), "the node has deleted the installer", "restart through the firmware", hello.ID())
+	l.WantLog(t, l.WaitSuccess(t, op.ID), "the node deleted the installer", "reboot through the firmware", hello.ID())
 	wantWorkerImage(t, l, "v1.13.9", hello)
 	return hello
 }
@@ -149,7 +149,7 @@ func checkRemoval(t *testing.T, l *operationtest.Lab, hello fleet.Extension) {
 	dropExtension(t, l)
 	const wholeCluster = `{"talos": "current", "yes": true, "pods": "leave"}`
 	_, err := l.Ops.Start(t.Context(), fleet.PolicyActor, verb.UpgradeCluster.Kind, "prod", []byte(wholeCluster))
-	operationtest.WantError(t, "a policy", err, "a policy removes no extension", "server upgrade worker-1 --talos-version current")
+	operationtest.WantError(t, "a policy", err, "a policy never removes extensions", "server upgrade worker-1 --talos-version current")
 	if w := wantPlan(t, l, verb.Upgrade, "worker-1", keepVersion); !strings.Contains(w, "Extension hello v1.0.0 is removed") {
 		t.Errorf("it warns: %q", w)
 	}
@@ -159,7 +159,7 @@ func checkRemoval(t *testing.T, l *operationtest.Lab, hello fleet.Extension) {
 		t.Fatal(err)
 	}
 	_, err = l.Ops.Start(t.Context(), "test", verb.Upgrade.Kind, "worker-1", []byte(keepVersion))
-	operationtest.WantError(t, "another image of the same version waits", err, "Talos v1.14.0 with no own extensions is installed", "server rollback worker-1")
+	operationtest.WantError(t, "another image of the same version waits", err, "Talos v1.14.0 with no custom extensions is already installed", "server rollback worker-1")
 	runOnWorker(t, l, verb.Rollback.Kind, confirmed)
 	wantWorkerImage(t, l, "v1.14.0", hello)
 
@@ -181,7 +181,7 @@ func TestOwnExtensionsThatDoNotFitAreRefusedBeforeAnyChange(t *testing.T) {
 			operationtest.WantError(t, why, err, text, hint)
 		}
 
-		refused("current with an image of another version", verb.Upgrade, "worker-1", `{"to": "current", "image": "example.com/installer:v1.13.9"}`, "is not of Talos v1.12.4", "leave out --talos-version")
+		refused("current with an image of another version", verb.Upgrade, "worker-1", `{"to": "current", "image": "example.com/installer:v1.13.9"}`, "does not match Talos v1.12.4", "omit --talos-version")
 		useExtension(t, l, "v1.0.0", managetest.ForTalos(t, ">= v1.6.0 < v1.14.0"))
 		refused("the last of two hops", verb.UpgradeCluster, "prod", `{"talos": "v1.14.1", "loseQuorum": true}`,
 			"worker-1 cannot run Talos v1.14.1 with extension hello v1.0.0, which is for Talos >= v1.6.0 < v1.14.0", "extension remove --server worker-1 hello")
@@ -205,7 +205,7 @@ func TestOwnExtensionsThatDoNotFitAreRefusedBeforeAnyChange(t *testing.T) {
 			edit      func(*talos.BootInfo)
 		}{
 			{"another architecture", "no files for arm64", 1, func(b *talos.BootInfo) { b.Arch = "arm64" }},
-			{"secure boot", "it uses secure boot", 1, func(b *talos.BootInfo) { b.SecureBoot = true }},
+			{"secure boot", "it uses Secure Boot", 1, func(b *talos.BootInfo) { b.SecureBoot = true }},
 			{"a signed image without secure boot", "signed for the TPM", 1, func(b *talos.BootInfo) { b.HasPCRKey = true }},
 			{"too little memory", "its own extensions are 900000 MB, and its ", 900e9, func(*talos.BootInfo) {}},
 		} {
@@ -253,7 +253,7 @@ func TestAnOlderTalosPullsItsOwnInstallerFromTheManager(t *testing.T) {
 		m := l.Machine(t, "worker-1")
 		m.SetFaults(func(f *world.Faults) { f.InstallerExitCode = 1 })
 		op := l.Start(t, verb.Upgrade, "worker-1", keepVersion)
-		l.WantFailure(t, op.ID, "with no own extensions, and should have the own extensions "+hello.ID(), "operation retry")
+		l.WantFailure(t, op.ID, "with no custom extensions, but should have the custom extensions "+hello.ID(), "operation retry")
 		first := *pulled.Load()
 		wantStatus(t, l, http.MethodGet, first, http.StatusNotFound)
 
@@ -281,11 +281,11 @@ func TestAnOlderTalosPullsItsOwnInstallerFromTheManager(t *testing.T) {
 		l.SetPatch(t, "old", "machine: {}")
 
 		useExtension(t, l, "v1.1.0")
-		wantPlan(t, l, verb.Upgrade, "worker-1", keepVersion, "Extension hello v1.0.0 becomes v1.1.0.")
+		wantPlan(t, l, verb.Upgrade, "worker-1", keepVersion, "Extension hello v1.0.0 changes to v1.1.0.")
 		m.SetFaults(func(f *world.Faults) { f.OwnExtensionsBreakBoot = true })
-		l.WantFailure(t, l.Start(t, verb.Upgrade, "worker-1", keepVersion).ID, "to answer after its reboot", "the other Talos entry in the boot menu")
+		l.WantFailure(t, l.Start(t, verb.Upgrade, "worker-1", keepVersion).ID, "to respond after its reboot", "the other Talos entry in the boot menu")
 
-		l.WantLog(t, l.WaitSuccess(t, l.Start(t, verb.RemoveServerExtension, "worker-1", extensionOptions("hello")).ID), "stays as it is until its next upgrade, because it does not answer")
+		l.WantLog(t, l.WaitSuccess(t, l.Start(t, verb.RemoveServerExtension, "worker-1", extensionOptions("hello")).ID), "is unchanged until its next upgrade, because it is unreachable")
 		wantSettings(t, l, "worker-1")
 
 		l.ConfigServer.Close()

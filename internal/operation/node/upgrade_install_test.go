@@ -55,10 +55,10 @@ func TestUnusualUpgradesEndWell(t *testing.T) {
 // checkRollbackWithoutUpgrade tries to roll back a node that was never upgraded.
 func checkRollbackWithoutUpgrade(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
-	wantWorkerQuestion(t, l, verb.Rollback, "If no other Talos is on its disk")
+	wantWorkerQuestion(t, l, verb.Rollback, "If there is no other Talos on its disk")
 	op := l.Start(t, verb.Rollback, "worker-1", `{"yes": true, "pods": "leave"}`)
 	op = l.Wait(t, op.ID, 60*time.Second)
-	if op.State != fleet.Failed || !strings.Contains(op.Error, "has no other Talos on its disk than v1.13.9") || !strings.Contains(op.Hint, "talos-manager server upgrade worker-1") {
+	if op.State != fleet.Failed || !strings.Contains(op.Error, "has only Talos v1.13.9 on its disk") || !strings.Contains(op.Hint, "talos-manager server upgrade worker-1") {
 		l.LogOperation(t, op)
 		t.Errorf("without another Talos, it is %s: %s; %s", op.State, op.Error, op.Hint)
 	}
@@ -74,7 +74,7 @@ func checkLostInstallerConnection(t *testing.T, l *operationtest.Lab) {
 	id := l.Start(t, verb.Upgrade, "worker-1", `{"yes": true, "pods": "leave"}`).ID
 	l.WaitUntil(t, id, 60*time.Second, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "the installer of Talos") })
 	l.CloseConnections("worker-1")
-	l.WantLog(t, l.WaitSuccess(t, id), "the result of the installer is unknown", "it runs Talos v1.14.1")
+	l.WantLog(t, l.WaitSuccess(t, id), "the installer's result is unknown", "it runs Talos v1.14.1")
 	downgradeWorker(t, l)
 }
 
@@ -87,11 +87,11 @@ func checkCancelAfterInstall(t *testing.T, l *operationtest.Lab) {
 		l.LogOperation(t, op)
 		t.Fatalf("cancelled, it is %s", op.State)
 	}
-	l.WantLog(t, op, "Talos v1.14.1 is installed on worker-1, and runs from its next reboot on: talos-manager server reboot worker-1")
+	l.WantLog(t, op, "Talos v1.14.1 is installed on worker-1 and takes effect at the next reboot: talos-manager server reboot worker-1")
 	wantPendingReboot(t, l, "worker-1", "Talos v1.14.1")
-	wantWorkerQuestion(t, l, verb.Reboot, "Talos v1.14.1 is installed on it, and waits")
-	wantWorkerQuestion(t, l, verb.Shutdown, "Talos v1.14.1 is installed on it, and waits")
-	wantWorkerQuestion(t, l, verb.Rollback, "give up the Talos that waits for its reboot, and boot v1.13.9")
+	wantWorkerQuestion(t, l, verb.Reboot, "Talos v1.14.1 is installed on it and takes effect at the next boot")
+	wantWorkerQuestion(t, l, verb.Shutdown, "Talos v1.14.1 is installed on it and takes effect at the next boot")
+	wantWorkerQuestion(t, l, verb.Rollback, "Discard the pending Talos upgrade on server worker-1 and boot v1.13.9")
 
 	downgradeWorker(t, l)
 	wantPendingReboot(t, l, "worker-1", "")
@@ -173,7 +173,7 @@ func TestARebootWaitsForARunningInstaller(t *testing.T) {
 		if err := a.Ops.Cancel(t.Context(), "test", op.ID); err != nil {
 			t.Fatal(err)
 		}
-		a.WantLog(t, a.WaitUntil(t, op.ID, time.Hour, workflowtest.IsFinal), "the installer of Talos v1.14.1 still runs, and cannot be stopped")
+		a.WantLog(t, a.WaitUntil(t, op.ID, time.Hour, workflowtest.IsFinal), "the Talos v1.14.1 installer is still running and cannot be stopped")
 
 		reboot := a.Start(t, verb.Reboot, "worker-1", `{"yes": true, "pods": "stop"}`)
 		waits := a.WaitUntil(t, reboot.ID, time.Hour, func(op fleet.Operation) bool {

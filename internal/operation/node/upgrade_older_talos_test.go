@@ -33,7 +33,7 @@ func TestAnOlderTalosKeepsTrialsAndStagedConfigs(t *testing.T) {
 		l.SetPatch(t, "dirty", "machine: {sysctls: {vm.dirty_ratio: '30'}}")
 		applyConfig(t, l, "test", name, `{"yes": true, "mode": "staged"}`)
 		_, err = l.ClusterOps.SetEndpoint(t.Context(), "test", "prod", cluster.EndpointOptions{Endpoint: "https://api.example.com:6443", InvalidateTokens: true})
-		operationtest.WantError(t, "a new endpoint", err, "has a staged machine config", "server reboot "+name)
+		operationtest.WantError(t, "a new endpoint", err, "has a machine config that is staged", "server reboot "+name)
 		if d := l.ConfigDiff(t); !strings.Contains(d, "vm.dirty_ratio") {
 			t.Errorf("it runs what is staged: %q", d)
 		}

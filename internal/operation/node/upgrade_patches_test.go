@@ -49,14 +49,14 @@ func TestAnUpgradeBringsPatchesUpToDate(t *testing.T) {
 		}
 
 		op := l.WaitSuccessAfterCrashes(t, l.StartAs(t, operationtest.CrashActor, verb.Upgrade, "worker-1", `{"yes": true, "pods": "leave", "modernise": true}`).ID)
-		l.WantLog(t, op, "cluster prod, patch hardening: brought up to date for Talos v1.14.1", "the node boots with the machine config of the settings", "it runs Talos v1.14.1")
+		l.WantLog(t, op, "cluster prod, patch hardening: migrated for Talos v1.14.1", "the node now boots with the saved machine config", "it runs Talos v1.14.1")
 		if got := l.TalosVersion(t, "worker-1"); got != "v1.14.1" {
 			t.Errorf("the worker runs %s", got)
 		}
 		downgradeWorker(t, l)
 
 		_, err = l.Ops.Start(t.Context(), "test", verb.Upgrade.Kind, "control-plane-1", []byte(`{"loseQuorum": true}`))
-		operationtest.WantError(t, "a node that has the old patch", err, "the machine config that is on control-plane-1", "talos-manager server apply control-plane-1")
+		operationtest.WantError(t, "a node that has the old patch", err, "the machine config on control-plane-1", "talos-manager server apply control-plane-1")
 		const modernise = `{"yes": true, "loseQuorum": true, "modernise": true}`
 		l.SetPatch(t, "more", firewallPatch(otherNetwork)) // nothing would revert it after the reboot
 		wantFailure(t, l, l.Start(t, verb.Upgrade, "control-plane-1", modernise), "talos-manager server apply control-plane-1")

@@ -23,7 +23,7 @@ func TestTalosIsUpgraded(t *testing.T) {
 		l := operationtest.NewWithClusterVersions(t, "v1.12.4", "v1.34.1", "control-plane-1", "worker-1")
 
 		_, err := l.Ops.Start(t.Context(), "test", verb.Upgrade.Kind, "worker-1", []byte(`{"to": "v1.14.1"}`))
-		operationtest.WantError(t, "two minors at once", err, "minor by minor", "server upgrade worker-1 --talos-version v1.13.9")
+		operationtest.WantError(t, "two minors at once", err, "cannot skip a minor version", "server upgrade worker-1 --talos-version v1.13.9")
 		_, err = l.Ops.Start(t.Context(), "test", verb.Upgrade.Kind, "worker-1", []byte(`{"to": "v1.12.1"}`))
 		operationtest.WantError(t, "an older one", err, "newer than v1.12.1", "later version")
 		_, err = l.Ops.Start(t.Context(), "test", verb.Upgrade.Kind, "control-plane-1", nil)
@@ -101,7 +101,7 @@ func checkUpgradeAfterFaults(t *testing.T, l *operationtest.Lab) {
 	if l.LogContains(t, id, "is installed on") {
 		t.Error("the log calls a Talos installed whose installer has failed")
 	}
-	wantWorkerQuestion(t, l, verb.Reboot, "The installer of Talos v1.14.1 has failed on it")
+	wantWorkerQuestion(t, l, verb.Reboot, "The installer of Talos v1.14.1 failed on it")
 	m.SetFaults(func(f *world.Faults) { f.InstallerExitCode, f.TalosFailsVersion = 0, "v1.14.1" })
 	again(id)
 	fails(id, "may be installed", "reboot it first: talos-manager server reboot worker-1")

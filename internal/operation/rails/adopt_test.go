@@ -143,7 +143,7 @@ func TestNodesAreTakenOverWithAPlanOfTrueDifferences(t *testing.T) {
 		}
 		return sim.Dial(ctx, network, addr)
 	}
-	if c := ok(l.run(t, true))(t).Clusters[0]; len(c.Silent) != 1 || !strings.Contains(c.Nodes[0].Problem, "a control plane must be taken over first") {
+	if c := ok(l.run(t, true))(t).Clusters[0]; len(c.Silent) != 1 || !strings.Contains(c.Nodes[0].Problem, "a control plane must be adopted first") {
 		t.Errorf("without its control plane: %+v", c)
 	}
 

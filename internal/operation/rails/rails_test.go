@@ -84,7 +84,7 @@ func wantImported(t *testing.T, l *lab) {
 func wantRailsRefused(t *testing.T, l *lab) {
 	t.Helper()
 	_, err := l.start(t)
-	managetest.AssertRefused(t, "serve", err, fleet.Refused, "belongs to the Talos Manager in Ruby on Rails", "talos-manager import rails --dry-run")
+	managetest.AssertRefused(t, "serve", err, fleet.Refused, "belongs to the Rails version of Talos Manager", "talos-manager import rails --dry-run")
 }
 
 func TestTheSQLiteFileIsImported(t *testing.T) {
@@ -103,7 +103,7 @@ func TestTheSQLiteFileIsImported(t *testing.T) {
 	if text := string(ok(json.Marshal(r))(t)); len(r.Plan.Changes) != 18 || len(dry.Plan.Changes) != 18 || strings.Contains(text, "hrow") {
 		t.Errorf("%d changes in the dry run; the result has other changes, or a secret: %s", len(dry.Plan.Changes), text)
 	}
-	wantNotes(t, r, "server staging-worker-1 gets no cluster: it has no machine config")
+	wantNotes(t, r, "server staging-worker-1 is left unassigned: it has no machine config")
 	wantImported(t, l)
 	if string(ok(os.ReadFile(file))(t)) != string(ok(os.ReadFile("testdata/production.sqlite3"))(t)) {
 		t.Error("the old database has changed")
@@ -157,7 +157,7 @@ func TestAnImportBehindAPoolerWritesNothing(t *testing.T) {
 	l.env["DATABASE_URL"] = url
 
 	_, err := l.run(t, false)
-	managetest.AssertRefused(t, "import", err, fleet.Refused, "behind a pooler", "the address of Postgres itself")
+	managetest.AssertRefused(t, "import", err, fleet.Refused, "behind a connection pooler", "directly at Postgres")
 	wantRailsRefused(t, l)
 }
 
@@ -166,13 +166,13 @@ func TestAWrongKeyOrFileIsCalledThat(t *testing.T) {
 	file, cut := railsFile(t), railsFile(t)
 	must(t, os.Truncate(cut, 9000))
 	for _, tc := range []struct{ why, variable, value, from, text, hint string }{
-		{"another key", "AR_ENCRYPTION_PRIMARY_KEY", "HQQyL1NabdawSL7q6OIhBXzs9wMNYnkV", file, "wrong key", "as the Rails application has them"},
-		{"another salt", "AR_ENCRYPTION_KEY_DERIVATION_SALT", "x", file, "wrong key", "as the Rails application has them"},
-		{"no salt", "AR_ENCRYPTION_KEY_DERIVATION_SALT", "", file, "AR_ENCRYPTION_KEY_DERIVATION_SALT is not set", "as the Rails application has them"},
-		{"no source", "", "", "", "neither DATABASE_URL nor a file", "--from"},
+		{"another key", "AR_ENCRYPTION_PRIMARY_KEY", "HQQyL1NabdawSL7q6OIhBXzs9wMNYnkV", file, "wrong key", "to the Rails application's values"},
+		{"another salt", "AR_ENCRYPTION_KEY_DERIVATION_SALT", "x", file, "wrong key", "to the Rails application's values"},
+		{"no salt", "AR_ENCRYPTION_KEY_DERIVATION_SALT", "", file, "AR_ENCRYPTION_KEY_DERIVATION_SALT is not set", "to the Rails application's values"},
+		{"no source", "", "", "", "not found in DATABASE_URL or storage/", "--from"},
 		{"no such file", "", "", "testdata/none", "no such file", "--from"},
-		{"a dump", "", "", "testdata/postgres.sql", "no SQLite database", "load it into a Postgres"},
-		{"our own database", "", "", filepath.Join(storetest.DataDir(t), store.FileName), "has no tables of the Talos Manager in Ruby on Rails", "--from"},
+		{"a dump", "", "", "testdata/postgres.sql", "not a SQLite database", "load it into Postgres"},
+		{"our own database", "", "", filepath.Join(storetest.DataDir(t), store.FileName), "has no tables from the Rails version of Talos Manager", "--from"},
 		{"half a copy", "", "", cut, "malformed", "copy the file again"},
 	} {
 		l := newLab(t, tc.from)
@@ -210,15 +210,15 @@ url: tcp://192.0.2.7:5044/' WHERE id = 2`,
 	l.env["AR_ENCRYPTION_PRIMARY_KEY"] += "\r" // from a file that Windows saved
 
 	wantNotes(t, ok(l.run(t, false))(t),
-		"cluster short-tag is not imported: the key does not open its secrets",
+		"cluster short-tag is not imported: its secrets cannot be decrypted",
 		"cluster broken is not imported: ",
 		`schematic "Cloud (gVisor)" is called cloud-gvisor`,
-		"config staging-alt: patch all is rewritten for Talos v1.14.1; this now belongs into a schematic: cpufreq.default_governor=performance",
-		"config cloud: patch all-documents is switched off",
-		"server worker-2 is only a draft, and its node is not taken over: its machine config is refused: ",
-		"server database-1: its disk for EPHEMERAL is now wwid:naa.5000cca29ad1f3c3",
+		"config staging-alt: patch all is migrated for Talos v1.14.1; this now belongs in a schematic: cpufreq.default_governor=performance",
+		"config cloud: patch all-documents is disabled",
+		"server worker-2 is only a draft, and its node is not adopted: its machine config is refused: ",
+		"server database-1: its EPHEMERAL disk is now wwid:naa.5000cca29ad1f3c3",
 		"server worker-1 has 2 machine configs",
-		"server control-plane-3 gets no cluster: it has a machine config, but its cluster is gone",
+		"server control-plane-3 is left unassigned: it has a machine config, but its cluster no longer exists",
 		`the rule for "role=db" is not imported`,
 		"server arm-worker-3 gets no private address",
 	)
@@ -278,7 +278,7 @@ func TestAnImportLeavesWhatIsHere(t *testing.T) {
 	wantNotes(t, ok(l.run(t, false))(t),
 		`config "dedicated" is called dedicated-2`,
 		"cluster staging is not imported: another cluster has that name",
-		"the nodes of cluster production are not taken over, because rule worker would change them at once",
+		"the nodes of cluster production are not adopted, because rule worker would change them immediately",
 	)
 	l.withManager(t, func(a *app.App) {
 		if got := ok(a.Store.Account(ctx, "hetzner-robot"))(t).Password; got != plainTexts(t)["api_keys"]["1"]["secret"] {

@@ -123,7 +123,7 @@ func (c *Controller) updateControl(ctx context.Context, actor, id, action, audit
 	case !verb.ByKind(op.Kind).IsRollout():
 		return fleet.Errorf(fleet.Refused, "operation %s is not a rollout", id).WithHint("to stop it: %s", fleet.Command("operation cancel", id))
 	case op.State.IsFinal():
-		return fleet.Errorf(fleet.Conflict, "operation %s has already ended: %s", id, op.State)
+		return fleet.Errorf(fleet.Conflict, "operation %s has already finished: %s", id, op.State)
 	}
 	state, err := c.State(ctx, id)
 	if err != nil {

@@ -36,7 +36,7 @@ func TestNoNodeStartsBeforeTheGatesPass(t *testing.T) {
 			op := l.RunToStep(t, verb.RebootCluster.Kind, "prod", `{"yes": true, "nodes": "role=worker"}`, "reboot one after the other")
 			l.WaitUntil(t, op.ID, time.Minute, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "gate shop: 302") })
 			asks := l.Wait(t, op.ID, time.Hour)
-			if asks.State != fleet.Asking || !strings.Contains(asks.Question.Text, "It saw: 302 after") || !strings.Contains(asks.Question.Text, "These have not begun: worker-1, worker-2.") {
+			if asks.State != fleet.Asking || !strings.Contains(asks.Question.Text, "Result: 302 after") || !strings.Contains(asks.Question.Text, "Not started: worker-1, worker-2.") {
 				t.Fatalf("it is %s and asks %q", asks.State, asks.Question.Text)
 			}
 			if len(l.Children(t, op.ID)) > 0 {
@@ -55,7 +55,7 @@ func TestNoNodeStartsBeforeTheGatesPass(t *testing.T) {
 			if err := l.Ops.Approve(t.Context(), "test", op.ID, "skip"); err != nil {
 				t.Fatal(err)
 			}
-			l.WantLog(t, l.WaitSuccess(t, op.ID), "it continues without gate shop")
+			l.WantLog(t, l.WaitSuccess(t, op.ID), "continuing without gate shop")
 		},
 		"pods that were ill before keep nobody waiting, also when it is taken up again": func(t *testing.T, l *operationtest.SmallLab, _ *operationtest.Website) {
 			l.Mu.Lock()
@@ -81,7 +81,7 @@ func TestNoNodeStartsBeforeTheGatesPass(t *testing.T) {
 			if err := l.Ops.Approve(t.Context(), "test", op.ID, "stop"); err != nil {
 				t.Fatal(err)
 			}
-			if op = l.Wait(t, op.ID, time.Hour); op.State != fleet.Failed || !strings.Contains(op.Error, "ended at gate shop") {
+			if op = l.Wait(t, op.ID, time.Hour); op.State != fleet.Failed || !strings.Contains(op.Error, "stopped at gate shop") {
 				t.Errorf("it is %s: %s", op.State, op.Error)
 			}
 		},

@@ -48,7 +48,7 @@ func TestUsersControlARollOut(t *testing.T) {
 				t.Errorf("they go in the order %s", got)
 			}
 			f, err = l.Ops.DryRun(t.Context(), verb.RebootCluster.Kind, "prod", []byte(`{"nodes": "role=worker"}`))
-			if err != nil || !strings.Contains(f.Question.Text, "Reboot 2 nodes of prod?") || !strings.Contains(f.Question.Text, "Earlier ones took") {
+			if err != nil || !strings.Contains(f.Question.Text, "Reboot 2 nodes of prod?") || !strings.Contains(f.Question.Text, "Earlier runs took") {
 				t.Errorf("it asks %q, %v", f.Question.Text, err)
 			}
 		},
@@ -62,7 +62,7 @@ func TestUsersControlARollOut(t *testing.T) {
 				t.Errorf("while it is paused: %s", got)
 			}
 			l.WaitSuccess(t, l.RunToStep(t, verb.Reboot.Kind, "control-plane-1", `{"yes": true}`, "").ID) // a paused roll-out blocks no other operation
-			operationtest.WantError(t, "a node that is done", rollout.New(l.Ops).LeaveOut(t.Context(), "anna", op.ID, "worker-1", ""), "worker-1 is done already", "")
+			operationtest.WantError(t, "a node that is done", rollout.New(l.Ops).LeaveOut(t.Context(), "anna", op.ID, "worker-1", ""), "worker-1 is already done", "")
 			if err := rollout.New(l.Ops).LeaveOut(t.Context(), "anna", op.ID, "worker-2", "an import runs"); err != nil {
 				t.Fatal(err)
 			}
@@ -70,7 +70,7 @@ func TestUsersControlARollOut(t *testing.T) {
 				t.Fatal(err)
 			}
 			l.WantLog(t, l.WaitSuccess(t, op.ID), "worker-2 is left out: anna wanted that: an import runs")
-			operationtest.WantError(t, "what is over", rollout.New(l.Ops).Pause(t.Context(), "anna", op.ID), "is over already", "")
+			operationtest.WantError(t, "what is over", rollout.New(l.Ops).Pause(t.Context(), "anna", op.ID), "has already finished", "")
 		},
 		"it stops after the node that is away, and is taken up again": func(t *testing.T, l *operationtest.SmallLab) {
 			op := l.RunToStep(t, verb.RebootCluster.Kind, "prod", `{"yes": true, "nodes": "worker-1,worker-2"}`, "reboot one after the other")
@@ -93,7 +93,7 @@ func TestUsersControlARollOut(t *testing.T) {
 			l.Node("worker-1").Machine.SetFaults(func(f *world.Faults) { f.TalosBootHangs = true })
 			op := l.RunToStep(t, verb.RebootCluster.Kind, "prod", `{"yes": true, "nodes": "role=worker"}`, "reboot one after the other")
 			asks := l.Wait(t, op.ID, time.Hour)
-			if asks.State != fleet.Asking || !strings.Contains(asks.Question.Text, "Its reboot failed") || !strings.Contains(asks.Question.Text, "These have not begun: worker-2.") {
+			if asks.State != fleet.Asking || !strings.Contains(asks.Question.Text, "Its reboot failed") || !strings.Contains(asks.Question.Text, "Not started: worker-2.") {
 				t.Fatalf("it is %s and asks %q", asks.State, asks.Question.Text)
 			}
 			l.Node("worker-1").Machine.SetFaults(func(f *world.Faults) { f.TalosBootHangs = false })
@@ -168,9 +168,9 @@ func TestARollOutRejectsAnInvalidSelection(t *testing.T) {
 		l := operationtest.NewSmall(t, 0)
 		for options, words := range map[string][2]string{
 			`{"nodes": "worker-9"}`:      {"has no node worker-9", "cluster show prod"},
-			`{"nodes": "role=boss"}`:     {`there is no role "boss"`, "role=worker"},
+			`{"nodes": "role=boss"}`:     {`unknown role "boss"`, "role=worker"},
 			`{"nodes": "location=mars"}`: {"no node of cluster prod is location=mars", "cluster show prod"},
-			`{"atOnce": "0"}`:            {`"0" is no number`, "20%"},
+			`{"atOnce": "0"}`:            {`"0" is not a valid value`, "20%"},
 		} {
 			_, err := l.Ops.Start(t.Context(), "test", verb.RebootCluster.Kind, "prod", []byte(options))
 			if err == nil || !strings.Contains(err.Error(), words[0]) || !strings.Contains(fleet.HintOf(err), words[1]) {

@@ -60,7 +60,7 @@ func TestARolloutKeepsTheConfirmedNodes(t *testing.T) {
 				t.Fatal(err)
 			}
 			answer(t, l, op.ID, "unreachable now: worker-2", "stop")
-			if l.LogContains(t, op.ID, "agreed to beforehand") {
+			if l.LogContains(t, op.ID, "confirmed in advance") {
 				t.Error("the log says that the user confirmed the smaller plan")
 			}
 			l.WantFailure(t, op.ID, "stopped at unreachable nodes: worker-2", "operation retry")

@@ -73,10 +73,10 @@ func TestCorruptSnapshotsAreRejected(t *testing.T) {
 		says string
 	}{
 		{"nothing", nil, "it is empty"},
-		{"a text", []byte("hello"), "cut short, or is something else"},
+		{"a text", []byte("hello"), "truncated, or in another format"},
 		{"a text of the right size", bytes.Repeat([]byte("x"), 4096), "not an etcd database"},
 		{"the end is missing", whole[:len(whole)-100], "cut short"},
-		{"pages are missing", plain[:3*4096], "cut short: it has 3 pages of"},
+		{"pages are missing", plain[:3*4096], "truncated: it has 3 of"},
 		{"a byte is another one", changed, "its checksum"},
 	} {
 		_, err := inspect(t, tc.data)
