@@ -65,7 +65,7 @@ func (r *Runner) ContinueAlone(ctx context.Context, actor, id, reason string) er
 	}
 
 	name := personName(ctx, actor)
-	err = r.recordApproval(ctx, op, "break-glass: "+reason, fleet.Event{Actor: actor, Verb: store.AloneVerb, Text: name + " used a break-glass override for " + pending.What + ": “" + reason + "”"})
+	err = r.recordApproval(ctx, op, "alone: "+reason, fleet.Event{Actor: actor, Verb: store.AloneVerb, Text: name + " used a break-glass override for " + pending.What + ": “" + reason + "”"})
 	if err == nil {
 		r.NotifySoon()
 	}

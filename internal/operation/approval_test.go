@@ -356,7 +356,7 @@ func TestGoingOnAloneTellsEverybody(t *testing.T) {
 
 		const news = "anna used a break-glass override for the reset of worker-1 (--volumes=EPHEMERAL): “the disk is full, Ben sleeps”"
 		wantTold(news, 1) // from the records alone, as after a kill
-		if marks := auditMarks(t, l.Lab); marks != "anna operation.alone: break-glass: the disk is full, Ben sleeps\n" {
+		if marks := auditMarks(t, l.Lab); marks != "anna operation.alone: alone: the disk is full, Ben sleeps\n" {
 			t.Errorf("the audit log marks:\n%s", marks)
 		}
 

@@ -47,7 +47,7 @@ func TestAPlanReadsWhatANodeRuns(t *testing.T) {
 		}
 		// Nodes are never downgraded.
 		_, err := l.Manager.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{KubernetesVersion: new("v1.35.0")})
-		if fleet.KindOf(err) != fleet.Invalid || !strings.Contains(err.Error(), "which runs") {
+		if fleet.KindOf(err) != fleet.Invalid || !strings.Contains(err.Error(), "older than the running") {
 			t.Errorf("another version for a running cluster: %v", err)
 		}
 		l.Sim.Close() // all nodes become unreachable

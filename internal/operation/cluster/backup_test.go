@@ -167,7 +167,7 @@ func checkDrills(t *testing.T, l *operationtest.Lab, c fleet.Cluster, b fleet.Ba
 	wantWarning(t, l, old, "its backups have never passed a restore test")
 	note(fleet.DrillFailed, "its keys do not fit")
 	note(fleet.DrillNotStarted, "there is no registry")
-	wantWarning(t, l, c, "has failed: its keys do not fit")
+	wantWarning(t, l, c, "failed: its keys do not fit")
 	note(fleet.DrillPassed, "")
 	all, _, err := health.Check(t.Context(), l.Ops, c)
 	if err != nil || slices.ContainsFunc(all, func(f fleet.Fault) bool { return strings.Contains(f.Check, "drill") }) {

@@ -63,7 +63,7 @@ func TestAWrongEndpointIsReportedAndChanged(t *testing.T) {
 		l.StartEngine(t, workflow.Options{})
 		l.InstallNodes(t, "control-plane-1", "control-plane-2", "control-plane-3", "worker-1", "worker-2")
 		bootstrap := l.WaitSuccess(t, l.LastBootstrap(t, c).ID)
-		if !l.LogContains(t, bootstrap.ID, "its endpoint https://203.0.113.250:6443 does not") {
+		if !l.LogContains(t, bootstrap.ID, "its endpoint https://203.0.113.250:6443 is not") {
 			t.Error("nobody says that the endpoint does not answer")
 		}
 		look, err := health.Inspect(t.Context(), l.Ops, c.ID)
@@ -166,12 +166,12 @@ func TestAStagedConfigStopsANewEndpointBeforeItsFirstChange(t *testing.T) {
 		}
 
 		_, err = l.ClusterOps.SetEndpoint(t.Context(), "test", "prod", options)
-		operationtest.WantError(t, "an order", err, "worker-2 has a staged machine config", "server reboot worker-2")
+		operationtest.WantError(t, "an order", err, "worker-2 has a machine config that is staged", "server reboot worker-2")
 		f, err := l.ClusterOps.DryRunEndpoint(t.Context(), "prod", options)
 		if err != nil {
 			t.Fatal(err)
 		}
-		operationtest.WantError(t, "a dry run", f.Problem, "worker-2 has a staged machine config", "server reboot worker-2")
+		operationtest.WantError(t, "a dry run", f.Problem, "worker-2 has a machine config that is staged", "server reboot worker-2")
 		if now := l.ClusterRecord(t).Endpoint; now != l.Cluster.Endpoint {
 			t.Errorf("the record has %s", now)
 		}

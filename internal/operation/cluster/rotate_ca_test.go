@@ -182,7 +182,7 @@ func TestACARotationWaitsForAnUnreachableNode(t *testing.T) {
 		talosconfig, kubeconfig := fetchCredentials(t, l)
 		l.Machine(t, "worker-1").CutPower()
 		time.Sleep(l.Ops.Paced(time.Minute))
-		if _, err := l.Ops.Start(t.Context(), "test", verb.RotateCA.Kind, "prod", nil); !strings.Contains(fmt.Sprint(err), "worker-1 does not answer") {
+		if _, err := l.Ops.Start(t.Context(), "test", verb.RotateCA.Kind, "prod", nil); !strings.Contains(fmt.Sprint(err), "worker-1 is unreachable") {
 			t.Errorf("with a node away, it says %v", err)
 		}
 		l.Machine(t, "worker-1").PowerOn()

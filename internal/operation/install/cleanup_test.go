@@ -125,7 +125,7 @@ func TestARescueBootThatIsCancelledBeforeItsRestartIsDisarmed(t *testing.T) {
 		}
 		l.StartEngine(t, workflow.Options{})
 		op := l.StartRescue(t, "worker-1")
-		l.WaitUntil(t, op.ID, time.Minute, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "budget") })
+		l.WaitUntil(t, op.ID, time.Minute, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "rate limit") })
 		if err := l.Ops.Cancel(t.Context(), "test", op.ID); err != nil {
 			t.Fatal(err)
 		}

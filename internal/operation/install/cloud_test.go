@@ -119,7 +119,7 @@ func TestAnAddressThatTheRegistryBlocksNeedsAMirror(t *testing.T) {
 		l.Sim.World.BlockAtRegistry(l.machine.IPv4)
 		before := l.machine.Disks[0].BytesWritten()
 		id := l.install(install.Options{})
-		l.WantFailure(t, id, "registry.k8s.io answers 403", "cluster endpoint")
+		l.WantFailure(t, id, "registry.k8s.io returns 403", "cluster endpoint")
 		if l.machine.Disks[0].BytesWritten() != before {
 			t.Error("the disk was changed")
 		}

@@ -305,7 +305,7 @@ func TestHardwareChangesAreEvents(t *testing.T) {
 			t.Fatal(err)
 		}
 		l.WaitSuccess(t, op.ID)
-		for _, want := range []string{"the mainboard was replaced", "serial number GONE) is gone", "is new"} {
+		for _, want := range []string{"the mainboard was replaced", "serial number GONE) is missing", "is new"} {
 			if !l.LogContains(t, op.ID, want) {
 				t.Errorf("the log does not say %q", want)
 			}

@@ -124,7 +124,7 @@ func TestANodeWithoutItsExtensionStaysOutOfTheCluster(t *testing.T) {
 			}
 		}
 		for name, id := range ids {
-			l.WantFailure(t, id, "the installer ended with exit code 1", "it has not joined its cluster")
+			l.WantFailure(t, id, "the installer exited with code 1", "it has not joined its cluster")
 			time.Sleep(5 * time.Minute / time.Duration(l.Speed)) // enough to join
 			_, err := l.Kube(t).Node(ctx, name)
 			if state, voters := l.Server(t, name).State, l.EtcdStatus(t).Health.Voters; fleet.KindOf(err) != fleet.NotFound || state != fleet.Broken || voters != 1 {

@@ -187,7 +187,7 @@ func TestARunningInstallEndsAfterItsWait(t *testing.T) {
 func TestControlPlanesFirstIsShorterWhenBudgetsAreLow(t *testing.T) {
 	in := newForecastInput(append(numberedNames("w", 50), "cp-1")...)
 	alternatives := in.alternatives(in.forecast())
-	i := slices.IndexFunc(alternatives, func(s Alternative) bool { return s.Summary[:5] == "order" })
+	i := slices.IndexFunc(alternatives, func(s Alternative) bool { return s.Summary[:7] == "install" })
 	if i < 0 || alternatives[i].How[:36] != "talos-manager server install cp-1 w-" || alternatives[i].SavesAverage < 50*time.Minute {
 		t.Errorf("got %+v", alternatives)
 	}

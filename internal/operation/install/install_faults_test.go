@@ -69,7 +69,7 @@ func TestAnInstallThatCannotSucceedSaysWhereWhyAndWhatNext(t *testing.T) {
 			},
 		},
 		{
-			why: "Talos comes up in a version that cannot read the config", code: fleet.CodeConfigRefused, step: "check the node", text: "waited", hint: "cannot use it",
+			why: "Talos comes up in a version that cannot read the config", code: fleet.CodeConfigRefused, step: "check the node", text: "timed out after", hint: "cannot use it",
 			set: func(_ *testing.T, _ *operationtest.Lab, m *world.Machine) {
 				m.SetFaults(func(f *world.Faults) { f.WrongTalosVersion = "v1.13.0" })
 			},

@@ -239,7 +239,7 @@ func TestADryRunShowsWhatWouldBeDone(t *testing.T) {
 		if p, err = l.InstallOps.DryRunInstall(t.Context(), "control-plane-1", install.Options{}); err != nil {
 			t.Fatal(err)
 		}
-		if p.Disk.Serial != "S1" || p.Policy != fleet.CleanOnly || !strings.Contains(p.Question, "answer with S1") || !strings.Contains(p.Verdict, "it asks") {
+		if p.Disk.Serial != "S1" || p.Policy != fleet.CleanOnly || !strings.Contains(p.Question, "answer with S1") || !strings.Contains(p.Verdict, "needs confirmation") {
 			t.Errorf("with data on its disk: %+v", p)
 		}
 		if wipe, err := l.InstallOps.DryRunInstall(t.Context(), "control-plane-1", install.Options{Wipe: true}); err != nil || wipe.Question != "" || !strings.Contains(wipe.Verdict, "without confirmation") {

@@ -38,7 +38,7 @@ func TestAnUnresponsiveDiskDoesNotBlockTheInstall(t *testing.T) {
 					l.LogOperation(t, op)
 					t.Fatalf("it is %s at %q", op.State, op.Step)
 				}
-				if op.State == fleet.Failed && (op.Step != "choose the disk" || !strings.Contains(op.Error, "does not answer")) {
+				if op.State == fleet.Failed && (op.Step != "choose the disk" || !strings.Contains(op.Error, "is not responding")) {
 					t.Errorf("it failed at %q: %s", op.Step, op.Error)
 				}
 			})

@@ -154,7 +154,7 @@ func TestAnInstalledSystemIsNoRescueSystem(t *testing.T) {
 		b.add(t, client.NewServer{})
 		l.StartEngine(t, workflow.Options{})
 		op := l.StartInstall(t, "basement")
-		l.WaitForReason(t, op.ID, `calls itself "nixos" and is no rescue system: its /nix is on /dev/sda2`)
+		l.WaitForReason(t, op.ID, `identifies as "nixos" and is not a rescue system: its /nix is on /dev/sda2`)
 		if n := b.m.Disks[0].BytesWritten(); n != 0 {
 			t.Errorf("%d bytes of its disk were written", n)
 		}
@@ -252,12 +252,12 @@ func TestAProbeKnowsTheNodesOfOurClusters(t *testing.T) {
 				t.Errorf("got %+v, %v", p, err)
 			}
 		}
-		is("node basement of cluster home answers at 192.0.2.10, with Talos v1.", "talos-manager cluster health home")
+		is("node basement of cluster home responds at 192.0.2.10, with Talos v1.", "talos-manager cluster health home")
 		nowhere := ""
 		if _, err := l.Manager.Assign(t.Context(), "test", "basement", client.AssignmentChange{Cluster: &nowhere, Force: true}); err != nil {
 			t.Fatal(err)
 		}
-		is("a node of cluster home answers at 192.0.2.10", "talos-manager server assign basement --cluster home")
+		is("a node of cluster home responds at 192.0.2.10", "talos-manager server assign basement --cluster home")
 		if err := l.Manager.DeleteCluster(t.Context(), "test", "home"); err != nil {
 			t.Fatal(err)
 		}

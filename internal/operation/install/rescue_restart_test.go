@@ -253,7 +253,7 @@ func TestObstaclesToARestartAreReported(t *testing.T) {
 			l.WaitForReason(t, op.ID, "the rescue system to respond to SSH")
 			l.Sim.Cloud.LockServer(l.Machine(t, "worker-1"), "migrating", 10*time.Hour)
 			op = l.Wait(t, op.ID, 10*time.Minute)
-			if own := "waited " + fleet.FormatDuration(l.Ops.Paced(operation.BusyTimeout)) + " for server worker-1 to be available"; op.State != fleet.Failed || !strings.Contains(op.Error, own) {
+			if own := "timed out after " + fleet.FormatDuration(l.Ops.Paced(operation.BusyTimeout)) + " waiting for server worker-1 to be available"; op.State != fleet.Failed || !strings.Contains(op.Error, own) {
 				t.Errorf("it is %s, and does not say that it %s: %s", op.State, own, op.Error)
 			}
 		})

@@ -179,7 +179,7 @@ func TestAnImageForAnotherSectorSizeIsNotWritten(t *testing.T) {
 		delivered := l.Machine(t, "control-plane-1").Disks[0].BytesWritten()
 		l.StartEngine(t, workflow.Options{})
 		op := l.Wait(t, l.StartInstall(t, "control-plane-1").ID, 60*time.Second)
-		if op.State != fleet.Failed || op.Step != "choose the disk" || !strings.Contains(op.Error, "sectors of 512 bytes") || op.Hint == "" {
+		if op.State != fleet.Failed || op.Step != "choose the disk" || !strings.Contains(op.Error, "512-byte sectors") || op.Hint == "" {
 			l.LogOperation(t, op)
 			t.Errorf("it is %s at %q", op.State, op.Step)
 		}

@@ -37,7 +37,7 @@ func TestAFailedInstallIsTriedAgainFromWhereverItStopped(t *testing.T) {
 			}, "check the records",
 		},
 		{
-			"not a rescue system", func(_ *operationtest.Lab, m *world.Machine) {
+			"no rescue system", func(_ *operationtest.Lab, m *world.Machine) {
 				m.SetFaults(func(f *world.Faults) { f.RescueBootHangs = true })
 			},
 			func(_ *operationtest.Lab, m *world.Machine) {
@@ -154,7 +154,7 @@ func TestASupersededInstallIsNotRetried(t *testing.T) {
 			t.Fatal(err)
 		}
 		l.Assign(t, "control-plane-1", other)
-		refused("it is to be another cluster's", second.ID, "another cluster", "server install")
+		refused("it is to be another cluster's", second.ID, "changed clusters", "server install")
 		l.Assign(t, "control-plane-1", c)
 		m.CutPower() // boards are replaced with the power off
 		m.UUID = "4c4c4544-0042-3510-8050-b4c04f384833"

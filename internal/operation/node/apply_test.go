@@ -93,7 +93,7 @@ func checkApplyModes(t *testing.T, l *operationtest.Lab) {
 	l.SetPatch(t, "disks", "apiVersion: v1alpha1\nkind: VolumeConfig\nname: STATE\nencryption: {provider: luks2, keys: [{slot: 0, static: {passphrase: secret-phrase}}]}")
 	l.SetPatch(t, "etcd", "cluster: {etcd: {extraArgs: {quota-backend-bytes: \"2147483648\"}}}")
 	op := applyConfig(t, l, operationtest.CrashActor, name, `{"yes": true, "loseQuorum": true}`)
-	l.WantLog(t, op, "left unchanged on the node: STATE is on its disk without encryption", "is now cordoned", "reachable after the reboot", "In effect: cluster.etcd.extraArgs")
+	l.WantLog(t, op, "left unchanged on the node: STATE is unencrypted on disk", "is now cordoned", "reachable after the reboot", "In effect: cluster.etcd.extraArgs")
 	wantPendingReboot(t, l, name, "")
 	if d := l.ConfigDiff(t); !strings.HasPrefix(d, "VolumeConfig STATE") || strings.Contains(d, "etcd") {
 		t.Errorf("it differs in %s", d)

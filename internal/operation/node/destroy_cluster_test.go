@@ -41,7 +41,7 @@ func TestAMixedClusterWithBrokenNodesIsRemoved(t *testing.T) {
 		l.Sim.Cloud.DeleteServer(l.Machine(t, "worker-gone"))
 		time.Sleep(10 * l.WorldSecond()) // until they are off
 		op := l.WaitSuccessAfterCrashes(t, l.StartAs(t, operationtest.CrashActor, verb.DestroyCluster, "prod", options).ID)
-		l.WantLog(t, op, "server worker-off (cx33) stays, and costs 8.99 EUR")
+		l.WantLog(t, op, "server worker-off (cx33) remains and costs 8.99 EUR")
 		l.wantServers(wiped...)
 		for _, name := range wiped {
 			s := l.Server(t, name)

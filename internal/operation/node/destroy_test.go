@@ -218,7 +218,7 @@ func checkWorkerIsDeleted(l cloudLab, name string) {
 	l.wantQuestion(verb.Destroy, name, "Delete server "+name+" at Hetzner?", "volume data (100 GB)", "floating IP shop", "primary IP", "snapshot friday", "9.36 EUR net")
 
 	l.Sim.Cloud.Inject(hetzner.Fault{Method: http.MethodDelete, Path: "/servers/*", Status: http.StatusGatewayTimeout, Applied: true})
-	l.WantLog(t, l.destroy(name, agreed), "volume data (100 GB) stays, and costs 5.72 EUR net")
+	l.WantLog(t, l.destroy(name, agreed), "volume data (100 GB) remains and costs 5.72 EUR net")
 	operationtest.Eventually(t, "the volume to be left over", func() error {
 		if all := l.leftovers(); !slices.Contains(all, "volume data 5.72") || !slices.Contains(all, "snapshot friday 0.14") {
 			return errors.New(strings.Join(all, ", "))

@@ -53,7 +53,7 @@ func TestDisksOfRunningNodesAreEncrypted(t *testing.T) {
 		l.SetPatch(t, "other", "machine: {sysctls: {vm.swappiness: \"9\"}}") // must not reach the nodes
 		encryptDisks(t, l, operationtest.CrashActor, "worker-1")
 		wantEncrypted(t, l, "worker-1", "EPHEMERAL")
-		operationtest.WantError(t, "what opens a disk", removePatch(t, l, "ephemeral"), "server worker-1: the node runs: EPHEMERAL is encrypted on its disk", "--next-install")
+		operationtest.WantError(t, "what opens a disk", removePatch(t, l, "ephemeral"), "server worker-1: the node is running: EPHEMERAL is encrypted on disk", "--next-install")
 		l.SetPatch(t, "other", "machine: {}")
 		l.SetPatch(t, "state", volumePatch("STATE", nodeID))
 		op := encryptDisks(t, l, operationtest.CrashActor, "worker-1")

@@ -36,6 +36,6 @@ func TestAnExtensionIsRefusedUntilTheNodeWouldBootWithItsServiceConfig(t *testin
 		unfit := useExtension(t, l, "v1.0.0", managetest.ForTalos(t, ">= v1.14.0"))
 		l.WantLog(t, l.WaitSuccess(t, l.Start(t, verb.RemoveServerExtension, node, options).ID), "is unchanged until its next upgrade, because worker-1 cannot run Talos")
 		wantSettings(t, l, node, unfit)
-		wantQuestionWith(t, l, verb.RemoveClusterExtension, "prod", options, "The image of worker-1 stays as it is")
+		wantQuestionWith(t, l, verb.RemoveClusterExtension, "prod", options, "The image of worker-1 is unchanged")
 	})
 }

@@ -46,7 +46,7 @@ func TestNodesThatLackTheirImageAreShownUntilTheUpgrade(t *testing.T) {
 		wantPendingUpgrade(t, l, "", "")
 
 		_, err := l.Manager.Assign(t.Context(), "test", "control-plane-1", client.AssignmentChange{PrivateIP: new("10.0.1.2")})
-		operationtest.WantError(t, "a control plane's address", err, "etcd members", "server replace control-plane-1")
+		operationtest.WantError(t, "a control plane's address", err, "disconnect it from etcd", "server replace control-plane-1")
 
 		checkOwnSchematic(t, l)
 		checkClusterSchematic(t, l)

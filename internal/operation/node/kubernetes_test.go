@@ -87,7 +87,7 @@ func TestKubernetesIsUpgradedComponentByComponent(t *testing.T) {
 		if err != nil || f.Problem != nil {
 			t.Fatalf("%v, %v; %s", err, f.Problem, fleet.HintOf(f.Problem))
 		}
-		for _, words := range []string{"Upgrade Kubernetes of prod from v1.36.3 to v1.37.0?", "control-plane-1, control-plane-2, control-plane-3", "cannot go back"} {
+		for _, words := range []string{"Upgrade Kubernetes on prod from v1.36.3 to v1.37.0?", "control-plane-1, control-plane-2, control-plane-3", "cannot downgrade"} {
 			if !strings.Contains(f.Question.Text, words) {
 				t.Errorf("it does not say %q: %s", words, f.Question.Text)
 			}
@@ -120,7 +120,7 @@ func TestKubernetesIsUpgradedComponentByComponent(t *testing.T) {
 			t.Errorf("the nodes differ in %s", d)
 		}
 		f, err = l.Ops.DryRun(t.Context(), verb.Kubernetes.Kind, "prod", []byte(`{"to": "v1.37.0"}`))
-		if err != nil || f.Problem != nil || f.Question.Text != "" || !strings.Contains(f.Question.Title, "runs Kubernetes v1.37.0 already") || len(f.Texts) > 0 {
+		if err != nil || f.Problem != nil || f.Question.Text != "" || !strings.Contains(f.Question.Title, "already runs Kubernetes v1.37.0") || len(f.Texts) > 0 {
 			t.Errorf("after it, it asks %+v, %v", f, err)
 		}
 	})
@@ -137,7 +137,7 @@ func TestTalosAndKubernetesAreUpgradedInOneRequest(t *testing.T) {
 		operationtest.WantError(t, "a Kubernetes that its Talos does not run", err, "too new", "")
 		options := []byte(`{"talos": "newest", "kubernetes": "newest", "loseQuorum": true, "yes": true}`)
 		f, err := l.Ops.DryRun(t.Context(), verb.UpgradeCluster.Kind, "prod", options)
-		if err != nil || f.Problem != nil || !strings.Contains(f.Question.Text, "Talos v1.13.9 becomes v1.14.1.") || !strings.Contains(f.Question.Text, "v1.36.3, then v1.37.0") {
+		if err != nil || f.Problem != nil || !strings.Contains(f.Question.Text, "Talos v1.13.9 is upgraded to v1.14.1.") || !strings.Contains(f.Question.Text, "v1.36.3, then v1.37.0") {
 			t.Fatalf("%v, %v: %s", err, f.Problem, f.Question.Text)
 		}
 		op, err := l.Ops.Start(t.Context(), operationtest.CrashActor, verb.UpgradeCluster.Kind, "prod", options)
@@ -202,7 +202,7 @@ func TestLeftoverObjectsAreDeletedOnlyOnRequest(t *testing.T) {
 			if err != nil || f.Problem != nil || !strings.Contains(f.Question.Text, words) {
 				t.Errorf("%s: %v, %v, %q", options, err, f.Problem, f.Question.Text)
 			}
-			if got := slices.ContainsFunc(f.Texts, func(c client.TextChange) bool { return c.Name == "pruned Deployment kube-system/coredns" }); got != deleted {
+			if got := slices.ContainsFunc(f.Texts, func(c client.TextChange) bool { return c.Name == "Deployment kube-system/coredns is deleted" }); got != deleted {
 				t.Errorf("%s: it shows %+v", options, f.Texts)
 			}
 		}
@@ -277,7 +277,7 @@ func TestAKubeProxyThatNeverRunsEndsTheUpgrade(t *testing.T) {
 		}
 		readyAfter(1e9)
 		op := l.Wait(t, l.Start(t, verb.Kubernetes, "prod", `{"to": "v1.37.0", "yes": true}`).ID, time.Hour)
-		if op.State != fleet.Failed || !strings.Contains(op.Error, "waited 2 min for kube-proxy v1.37.0 to run on all nodes") {
+		if op.State != fleet.Failed || !strings.Contains(op.Error, "timed out after 2 min waiting for kube-proxy v1.37.0 to run on all nodes") {
 			l.LogOperation(t, op)
 			t.Fatalf("it is %s: %s", op.State, op.Error)
 		}
@@ -298,12 +298,12 @@ func TestAnIncompatibleKubernetesUpgradeIsRefused(t *testing.T) {
 			_, err := l.Ops.Start(t.Context(), "test", verb.Kubernetes.Kind, "prod", []byte(options))
 			return err
 		}
-		operationtest.WantError(t, "an older one", start(`{"to": "v1.35.4"}`), "is older than v1.36.3", "")
+		operationtest.WantError(t, "an older one", start(`{"to": "v1.35.4"}`), "is older than the running v1.36.3", "")
 		operationtest.WantError(t, "one that its Talos does not run", start(`{"to": "v1.38.0"}`), "too new", "")
 		operationtest.WantError(t, "no release", start(`{"to": "1"}`), "is not a Kubernetes release", "--kubernetes-version v1.")
 
 		l.SetPatch(t, "own-image", "apiVersion: v1alpha1\nkind: KubeletConfig\nimage: registry.example/kubelet:v1.36.3\n")
-		operationtest.WantError(t, "a patch that names a version", start(`{"to": "v1.37.0"}`), "gives kubelet the image registry.example/kubelet:v1.36.3", "machine-config explain control-plane-1")
+		operationtest.WantError(t, "a patch that names a version", start(`{"to": "v1.37.0"}`), "pins kubelet to the image registry.example/kubelet:v1.36.3", "machine-config explain control-plane-1")
 		l.SetPatch(t, "own-image", "machine: {sysctls: {vm.swappiness: \"7\"}}")
 		operationtest.WantError(t, "a node that differs", start(`{"to": "v1.37.0"}`), "have config drift: control-plane-1", "cluster apply prod")
 		l.SetPatch(t, "own-image", "machine: {}")

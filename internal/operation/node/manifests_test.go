@@ -77,7 +77,7 @@ func TestInlineManifestsAreSyncedWithoutRevertingOtherTools(t *testing.T) {
 		wantConfigMaps(t, l, "edited=one helmed=helm removed=one")
 
 		op = l.WaitSuccess(t, l.Start(t, verb.Kubernetes, "prod", `{"to": "v1.36.3"}`).ID)
-		l.WantLog(t, op, "Secret default/login has changed: data.word: (new value)", "(changed by helm) differs from its manifest, and is skipped")
+		l.WantLog(t, op, "updated Secret default/login: data.word: (new value)", "(changed by helm) differs from its manifest, and is skipped")
 		if op.Outcome != "Done, objects not synced: 1" {
 			t.Errorf("the outcome is %q", op.Outcome)
 		}

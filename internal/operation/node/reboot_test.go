@@ -174,7 +174,7 @@ func TestAnOldBoardIsSwitchedOffAndOn(t *testing.T) {
 		for kind, options := range map[string]string{verb.Power.Kind: `{"state": "on"}`, verb.Reboot.Kind: `{"hard": true, "yes": true, "pods": "stop"}`} {
 			l.Machine(t, "old-board").CutPower()
 			l.Sim.Robot.Inject(hetzner.Fault{Method: http.MethodPost, Path: "/reset/*", Status: http.StatusServiceUnavailable}) // the node was unreachable before, too
-			l.WantLog(t, l.WaitSuccess(t, order(kind, options).ID), "attempt 2 of", "hard reset ordered")
+			l.WantLog(t, l.WaitSuccess(t, order(kind, options).ID), "attempt 2 of", "hard reset requested")
 			if !l.Machine(t, "old-board").IsOn() || !l.KubeNode(t, "old-board").Ready {
 				t.Errorf("%s: it is off or not Ready", kind)
 			}

@@ -46,7 +46,7 @@ func checkReplaceWorker(t *testing.T, l *operationtest.Lab) {
 	}
 	for _, tc := range []struct{ why, options, text, hint string }{
 		{"nobody", `{}`, "no replacement server specified", "server replace worker-1 --with=NAME"},
-		{"a node", `{"with": "control-plane-1"}`, "runs as a node", "server list"},
+		{"a node", `{"with": "control-plane-1"}`, "is a running node", "server list"},
 		{"one that answers", `{"with": "spare-1", "lost": true}`, "is not lost", "server replace worker-1 --with=spare-1"},
 	} {
 		_, err := l.Ops.Start(t.Context(), "test", verb.Replace.Kind, "worker-1", []byte(tc.options))

@@ -156,7 +156,7 @@ func TestASupersededResetIsNotRetried(t *testing.T) {
 		a.Wait(t, first.ID, time.Hour)
 		a.Sleep(time.Minute)
 		a.WaitSuccess(t, a.Start(t, verb.Reset, "worker-2", `{"yes": true, "pods": "stop"}`).ID)
-		operationtest.WantError(t, "the first reset", a.Ops.Retry(t.Context(), "test", first.ID), "has had another reset since", "server reset worker-2")
+		operationtest.WantError(t, "the first reset", a.Ops.Retry(t.Context(), "test", first.ID), "a later reset ran on it", "server reset worker-2")
 	})
 }
 

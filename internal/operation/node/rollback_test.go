@@ -105,7 +105,7 @@ func TestARollbackUsesTheVersionOnTheDisk(t *testing.T) {
 		setWorkerConfig(t, a, "v1.37.0", false)
 		back("Kubernetes has gone on", "", "Kubernetes cannot be downgraded: version of Kubernetes 1.37.0 is too new", "server upgrade worker-1")
 		setWorkerConfig(t, a, operationtest.SmallKubernetes, false)
-		back("a setting is too new", "", "is known since Talos v1.14", "server apply worker-1")
+		back("a setting is too new", "", "requires Talos v1.14", "server apply worker-1")
 		op := a.Start(t, verb.Upgrade, "worker-1", `{"yes": true, "pods": "stop", "image": "ghcr.io/siderolabs/installer:v1.14.0"}`)
 		a.WaitSuccess(t, op.ID)
 		back("the same version was installed once more", "to its previous Talos v1.14.0 image?", "", "")

@@ -47,7 +47,7 @@ func dropExtension(t *testing.T, l *operationtest.Lab) {
 func wantWorkerImage(t *testing.T, l *operationtest.Lab, version string, own ...fleet.Extension) {
 	t.Helper()
 	var b talos.BootInfo
-	operationtest.Eventually(t, "worker-1 to answer", func() (err error) {
+	operationtest.Eventually(t, "worker-1 to respond", func() (err error) {
 		b, err = l.Ops.BootInfo(t.Context(), l.Server(t, "worker-1"))
 		return err
 	})
@@ -82,7 +82,7 @@ func TestOwnExtensionsStayThroughUpgradesAndRollbacks(t *testing.T) {
 		wantPlan(t, l, verb.Upgrade, "worker-1", keepVersion, "keeps Talos v1.13.9", "Extension hello v1.0.0 is added.", "first node of its hardware model with this image")
 		l.WaitSuccessAfterCrashes(t, l.StartAs(t, operationtest.CrashActor, verb.Upgrade, "worker-1", keepVersion).ID)
 		wantWorkerImage(t, l, "v1.13.9", hello)
-		wantPlan(t, l, verb.Upgrade, "worker-1", keepVersion, "runs Talos v1.13.9 already")
+		wantPlan(t, l, verb.Upgrade, "worker-1", keepVersion, "already runs Talos v1.13.9")
 		if d := l.ConfigDiff(t); d != "" {
 			t.Errorf("the nodes differ from their settings in %s", d)
 		}
@@ -97,7 +97,7 @@ func TestOwnExtensionsStayThroughUpgradesAndRollbacks(t *testing.T) {
 
 		const custom = `{"yes": true, "pods": "leave", "image": "IMAGE"}`
 		options := strings.Replace(custom, "IMAGE", l.Ops.Factory.InstallerImage(fleet.VanillaSchematic, "v1.14.0", "hcloud"), 1)
-		wantPlan(t, l, verb.Upgrade, "worker-1", options, "Extension hello v1.0.0 stays.")
+		wantPlan(t, l, verb.Upgrade, "worker-1", options, "Extension hello v1.0.0 is kept.")
 		l.WaitSuccess(t, l.Start(t, verb.Upgrade, "worker-1", options).ID)
 		wantWorkerImage(t, l, "v1.14.0", hello)
 
@@ -207,7 +207,7 @@ func TestOwnExtensionsThatDoNotFitAreRefusedBeforeAnyChange(t *testing.T) {
 			{"another architecture", "no files for arm64", 1, func(b *talos.BootInfo) { b.Arch = "arm64" }},
 			{"secure boot", "it uses Secure Boot", 1, func(b *talos.BootInfo) { b.SecureBoot = true }},
 			{"a signed image without secure boot", "signed for the TPM", 1, func(b *talos.BootInfo) { b.HasPCRKey = true }},
-			{"too little memory", "its own extensions are 900000 MB, and its ", 900e9, func(*talos.BootInfo) {}},
+			{"too little memory", "its custom extensions are 900000 MB, and its ", 900e9, func(*talos.BootInfo) {}},
 		} {
 			b := boot
 			tc.edit(&b)

@@ -135,7 +135,7 @@ func checkHangingKernel(t *testing.T, l *operationtest.Lab, c fleet.Cluster) {
 			id = op.ID
 		}
 		op := l.Wait(t, id, 5*time.Minute)
-		if op.State != fleet.Failed || !strings.Contains(op.Error, "Talos on worker-1 to answer") {
+		if op.State != fleet.Failed || !strings.Contains(op.Error, "Talos on worker-1 to respond") {
 			l.LogOperation(t, op)
 			t.Fatalf("with a kernel that hangs, it is %s: %s", op.State, op.Error)
 		}

@@ -48,7 +48,7 @@ func TestTalosIsUpgraded(t *testing.T) {
 			t.Errorf("after the second upgrade, the nodes differ in %s", d)
 		}
 		op := l.WaitSuccess(t, l.Start(t, verb.Upgrade, "worker-1", `{}`).ID)
-		l.WantLog(t, op, "runs Talos v1.14.1 already")
+		l.WantLog(t, op, "already runs Talos v1.14.1")
 		if err := l.Reconciler.ReconcileNodes(t.Context()); err != nil {
 			t.Error(err)
 		}
@@ -97,7 +97,7 @@ func checkUpgradeAfterFaults(t *testing.T, l *operationtest.Lab) {
 
 	m.SetFaults(func(f *world.Faults) { f.InstallerExitCode = 7 })
 	id := l.Start(t, verb.Upgrade, "worker-1", `{"yes": true, "pods": "leave"}`).ID
-	fails(id, "the installer ended with exit code 7", "server reboot worker-1", "operation retry")
+	fails(id, "the installer exited with code 7", "server reboot worker-1", "operation retry")
 	if l.LogContains(t, id, "is installed on") {
 		t.Error("the log calls a Talos installed whose installer has failed")
 	}
@@ -171,7 +171,7 @@ func checkRollback(t *testing.T, l *operationtest.Lab) {
 	}
 	applyConfig(t, l, "test", "worker-1", `{"yes": true}`)
 	_, err = l.Ops.Start(t.Context(), "test", verb.Rollback.Kind, "worker-1", []byte(`{"pods": "leave"}`))
-	operationtest.WantError(t, "a setting that the Talos before does not know", err, "SysctlConfig is known since Talos v1.14", "server apply worker-1")
+	operationtest.WantError(t, "a setting that the Talos before does not know", err, "SysctlConfig requires Talos v1.14", "server apply worker-1")
 	if _, err := l.Manager.RemovePatch(t.Context(), "test", own, "new", patches.SaveOptions{}); err != nil {
 		t.Fatal(err)
 	}

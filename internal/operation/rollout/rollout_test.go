@@ -69,7 +69,7 @@ func TestUsersControlARollOut(t *testing.T) {
 			if err := rollout.New(l.Ops).Resume(t.Context(), "anna", op.ID); err != nil {
 				t.Fatal(err)
 			}
-			l.WantLog(t, l.WaitSuccess(t, op.ID), "worker-2 is left out: anna wanted that: an import runs")
+			l.WantLog(t, l.WaitSuccess(t, op.ID), "skipped worker-2: requested by anna: an import runs")
 			operationtest.WantError(t, "what is over", rollout.New(l.Ops).Pause(t.Context(), "anna", op.ID), "has already finished", "")
 		},
 		"it stops after the node that is away, and is taken up again": func(t *testing.T, l *operationtest.SmallLab) {
@@ -132,7 +132,7 @@ func TestUsersControlARollOut(t *testing.T) {
 			l.WaitUntil(t, op.ID, time.Hour, func(op fleet.Operation) bool {
 				return strings.Contains(op.WaitingFor, "To continue without it, cancel this")
 			})
-			l.WantFailure(t, op.ID, "waited 4 min for node worker-1 to be Ready", "operation retry")
+			l.WantFailure(t, op.ID, "timed out after 4 min waiting for node worker-1 to be Ready", "operation retry")
 		},
 		"workers go together, control planes do not": func(t *testing.T, l *operationtest.SmallLab) {
 			op := l.WaitSuccess(t, l.RunToStep(t, verb.RebootCluster.Kind, "prod", `{"yes": true, "pods": "leave", "atOnce": "50%"}`, "reboot one after the other").ID)
