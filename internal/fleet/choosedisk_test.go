@@ -19,13 +19,13 @@ func TestChooseDisk(t *testing.T) {
 		{"the wanted one by WWID", "eui.2", []fleet.Disk{nvme, other}, "nvme1n1", ""},
 		{"the wanted one by serial number", "serial:S1", []fleet.Disk{nvme, other}, "nvme0n1", ""},
 		{"the only one that is large enough", "", []fleet.Disk{small, nvme}, "nvme0n1", ""},
-		{"several and none chosen: never guess", "", []fleet.Disk{nvme, other}, "", "none was chosen"},
+		{"several and none chosen: never guess", "", []fleet.Disk{nvme, other}, "", "none was selected"},
 		{"the wanted one is gone", "eui.9", []fleet.Disk{nvme}, "", "no disk eui.9"},
 		{"a /dev name is no identity", "nvme0n1", []fleet.Disk{nvme}, "", "no disk nvme0n1"},
 		{"an empty serial number matches nothing", "serial:", []fleet.Disk{{Name: "sda", SizeBytes: 512 << 30}}, "", "no disk"},
 		{"two of one serial number: never guess", "serial:X", []fleet.Disk{{Name: "sda", Serial: "X", SizeBytes: 512 << 30}, {Name: "sdb", Serial: "X", SizeBytes: 512 << 30}}, "", "2 disks with the same name"},
 		{"two of one WWID: never guess", "eui.0", []fleet.Disk{{Name: "sda", WWID: "eui.0", SizeBytes: 512 << 30}, {Name: "sdb", WWID: "eui.0", SizeBytes: 512 << 30}}, "", "2 disks with the same name"},
-		{"the wanted one is too small", "serial:USB", []fleet.Disk{small, nvme}, "", "less than 10 GB"},
+		{"the wanted one is too small", "serial:USB", []fleet.Disk{small, nvme}, "", "smaller than 10 GB"},
 		{"all too small", "", []fleet.Disk{small}, "", "10 GB"},
 	} {
 		got, err := fleet.ChooseDisk("db-1", tc.wanted, tc.disks)

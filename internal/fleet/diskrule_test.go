@@ -46,20 +46,20 @@ func TestARuleChoosesOneDiskOrNone(t *testing.T) {
 
 func TestAnInvalidDiskRuleIsRejectedWithTheReason(t *testing.T) {
 	for _, tc := range []struct{ rule, text string }{
-		{"smallest", "is not a disk rule"},
+		{"smallest", "invalid disk rule"},
 		{"rule:", "a condition is empty"},
 		{"rule:smallest,,type=ssd", "a condition is empty"},
 		{"rule:smallest,largest", "one of smallest and largest"},
-		{"rule:tiniest", "is not a condition"},
-		{"rule:size>=lots", "is not a size"},
-		{"rule:size>=400GBit", "is not a size"},
-		{"rule:size>=5i", "is not a size"},
-		{"rule:size>=99999999PB", "is not a size"},
-		{"rule:model>=SAMSUNG", "with = only"},
+		{"rule:tiniest", "invalid condition"},
+		{"rule:size>=lots", "invalid size"},
+		{"rule:size>=400GBit", "invalid size"},
+		{"rule:size>=5i", "invalid size"},
+		{"rule:size>=99999999PB", "invalid size"},
+		{"rule:model>=SAMSUNG", "supports only ="},
 		{"rule:model=[", "is not a valid pattern"},
 		{"rule:type=tape", "ssd or hdd"},
 		{"rule:colour=red", `unknown condition "colour"`},
-		{"rule:name=sda", "changes between boots"},
+		{"rule:name=sda", "change between boots"},
 	} {
 		_, err := fleet.ParseDiskRule(tc.rule)
 		if fleet.KindOf(err) != fleet.Invalid || !strings.Contains(err.Error(), tc.text) || fleet.HintOf(err) == "" {

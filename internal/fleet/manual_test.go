@@ -27,9 +27,9 @@ func TestParseSSHAddress(t *testing.T) {
 		{"203.0.113.0/24", "", 0, "", "is not an IP address"},
 		{"fe80::1%eth0", "", 0, "", "link-local"},
 		{"169.254.1.1", "", 0, "", "link-local"},
-		{"0.0.0.0", "", 0, "", "not the address of a machine"},
-		{"255.255.255.255", "", 0, "", "not the address of a machine"},
-		{"ff02::1", "", 0, "", "not the address of a machine"},
+		{"0.0.0.0", "", 0, "", "not a host address"},
+		{"255.255.255.255", "", 0, "", "not a host address"},
+		{"ff02::1", "", 0, "", "not a host address"},
 	} {
 		at, err := ParseSSHAddress(tc.text)
 		if tc.refusal != "" {

@@ -51,18 +51,18 @@ func TestAPolicyKnowsItsNextWindow(t *testing.T) {
 func TestAMalformedPolicyIsRejected(t *testing.T) {
 	t.Parallel()
 	for text, change := range map[string]func(*fleet.Policy){
-		"no channel":            func(p *fleet.Policy) { p.Channel = "nightly" },
-		"has no maintenance":    func(p *fleet.Policy) { p.Channel, p.Apply, p.Windows = fleet.NoChannel, true, nil },
-		"no time zone":          func(p *fleet.Policy) { p.TimeZone = "Berlin" },
-		"no maintenance window": func(p *fleet.Policy) { p.Windows = nil },
-		"it is none":            func(p *fleet.Policy) { p.Windows = []string{"at night"} },
-		"there is no day":       func(p *fleet.Policy) { p.Windows = []string{"Som 02:00-04:00"} },
-		"no such time":          func(p *fleet.Policy) { p.Windows = []string{"Sat 02:00-25:00"} },
-		"ends when it begins":   func(p *fleet.Policy) { p.Windows = []string{"Sat 02:00-02:00"} },
-		"is not a date":         func(p *fleet.Policy) { p.Freeze = []string{"Christmas"} },
-		"ends before it begins": func(p *fleet.Policy) { p.Freeze = []string{"2027-01-06..2026-12-20"} },
-		"but no canary":         func(p *fleet.Policy) { p.Soak = time.Hour },
-		"no role":               func(p *fleet.Policy) { p.Canary = "role=boss" },
+		"unknown release channel":    func(p *fleet.Policy) { p.Channel = "nightly" },
+		"has no maintenance":         func(p *fleet.Policy) { p.Channel, p.Apply, p.Windows = fleet.NoChannel, true, nil },
+		"unknown time zone":          func(p *fleet.Policy) { p.TimeZone = "Berlin" },
+		"no maintenance window":      func(p *fleet.Policy) { p.Windows = nil },
+		"invalid format":             func(p *fleet.Policy) { p.Windows = []string{"at night"} },
+		"unknown day":                func(p *fleet.Policy) { p.Windows = []string{"Som 02:00-04:00"} },
+		"invalid time":               func(p *fleet.Policy) { p.Windows = []string{"Sat 02:00-25:00"} },
+		"start and end are the same": func(p *fleet.Policy) { p.Windows = []string{"Sat 02:00-02:00"} },
+		"is not a date":              func(p *fleet.Policy) { p.Freeze = []string{"Christmas"} },
+		"ends before it begins":      func(p *fleet.Policy) { p.Freeze = []string{"2027-01-06..2026-12-20"} },
+		"but no canary":              func(p *fleet.Policy) { p.Soak = time.Hour },
+		"unknown role":               func(p *fleet.Policy) { p.Canary = "role=boss" },
 	} {
 		p := fleet.Policy{Channel: fleet.MinorChannel, Windows: []string{"Sat 02:00-06:00"}, TimeZone: "Europe/Berlin"}
 		change(&p)

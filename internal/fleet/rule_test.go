@@ -24,10 +24,10 @@ func TestTaintsAreReadAsPeopleWriteThem(t *testing.T) {
 		{"nothing", "", fleet.Taint{}, "neither"},
 		{"effects are spelled exactly", "a=b:noschedule", fleet.Taint{}, `unknown effect "noschedule"`},
 		{"an effect is missing after its colon", "a=b:", fleet.Taint{}, `unknown effect ""`},
-		{"no key", "=b:NoSchedule", fleet.Taint{}, "bad key"},
-		{"a value with a space", "a=b c:NoSchedule", fleet.Taint{}, "bad value"},
-		{"a value is at most 63 characters", "a=" + strings.Repeat("x", 64) + ":NoSchedule", fleet.Taint{}, "bad value"},
-		{"Kubernetes would take it away again", "node.kubernetes.io/unschedulable:NoSchedule", fleet.Taint{}, "belongs to Kubernetes"},
+		{"no key", "=b:NoSchedule", fleet.Taint{}, "invalid key"},
+		{"a value with a space", "a=b c:NoSchedule", fleet.Taint{}, "invalid value"},
+		{"a value is at most 63 characters", "a=" + strings.Repeat("x", 64) + ":NoSchedule", fleet.Taint{}, "invalid value"},
+		{"Kubernetes would take it away again", "node.kubernetes.io/unschedulable:NoSchedule", fleet.Taint{}, "managed by Kubernetes"},
 	} {
 		t.Run(c.reason, func(t *testing.T) {
 			got, err := fleet.ParseTaint(c.in)
@@ -69,10 +69,10 @@ func TestLabelsAreReadAsPeopleWriteThem(t *testing.T) {
 		{"roles have no value", "node-role.kubernetes.io/db=,node-role.kubernetes.io/web", map[string]string{"node-role.kubernetes.io/db": "", "node-role.kubernetes.io/web": ""}, ""},
 		{"nothing is no labels", " ,\n", map[string]string{}, ""},
 		{"the same twice is once", "a=1,a=1", map[string]string{"a": "1"}, ""},
-		{"one key cannot have two values", "a=1,a=2", nil, "given twice"},
-		{"a value with =", "a=b=c", nil, "bad value"},
-		{"an upper-case prefix", "Example.com/a=b", nil, "bad key"},
-		{"no key", "=b", nil, "bad key"},
+		{"one key cannot have two values", "a=1,a=2", nil, "set twice"},
+		{"a value with =", "a=b=c", nil, "invalid value"},
+		{"an upper-case prefix", "Example.com/a=b", nil, "invalid key"},
+		{"no key", "=b", nil, "invalid key"},
 	} {
 		t.Run(c.reason, func(t *testing.T) {
 			got, err := fleet.ParseLabels(c.in)
@@ -96,11 +96,11 @@ func TestARuleNeedsAMatchAndLabelsOrTaints(t *testing.T) {
 	}{
 		{"complete", func(*fleet.Rule) {}, ""},
 		{"labels alone are enough", func(r *fleet.Rule) { r.Taints = nil }, ""},
-		{"it would match every server", func(r *fleet.Rule) { r.Match = "" }, "needs a part of server names"},
-		{"an unknown role", func(r *fleet.Rule) { r.Match = "role=boss" }, `no role "boss"`},
+		{"it would match every server", func(r *fleet.Rule) { r.Match = "" }, "requires a server name substring"},
+		{"an unknown role", func(r *fleet.Rule) { r.Match = "role=boss" }, `unknown role "boss"`},
 		{"it goes by what it sets", func(r *fleet.Rule) { r.Match, r.Labels = "tier=web", map[string]string{"tier": "db"} }, "sets label tier and matches on it"},
-		{"it would do nothing", func(r *fleet.Rule) { r.Labels, r.Taints = nil, nil }, "needs labels or taints"},
-		{"a bad label", func(r *fleet.Rule) { r.Labels = map[string]string{"a b": ""} }, "bad key"},
+		{"it would do nothing", func(r *fleet.Rule) { r.Labels, r.Taints = nil, nil }, "requires labels or taints"},
+		{"a bad label", func(r *fleet.Rule) { r.Labels = map[string]string{"a b": ""} }, "invalid key"},
 		{"a bad taint", func(r *fleet.Rule) { r.Taints = []fleet.Taint{{Key: "a", Effect: "Never"}} }, "unknown effect"},
 	} {
 		t.Run(c.reason, func(t *testing.T) {

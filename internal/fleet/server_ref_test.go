@@ -55,8 +55,8 @@ func TestAnAmbiguitySurvivesWrappingJoiningAndRedaction(t *testing.T) {
 		{ID: "b", Name: "worker-3", IPv4: "192.0.2.3", State: fleet.Ready, Assignment: fleet.Assignment{ClusterID: "c", Hostname: "cp-2"}},
 		{ID: "a", Name: "cp-2", MissingAt: time.Unix(1, 0), Assignment: fleet.Assignment{ClusterID: "c", Hostname: "old"}},
 	}, "cp-2")
-	const want = `"cp-2" means more than one server: cp-2 (node old of cluster prod, missing); worker-3 (node cp-2 of cluster prod, 192.0.2.3, ready)`
-	if err == nil || err.Error() != want || fleet.HintOf(err) != "name one by its id: a for cp-2, b for worker-3" {
+	const want = `"cp-2" matches more than one server: cp-2 (node old of cluster prod, missing); worker-3 (node cp-2 of cluster prod, 192.0.2.3, ready)`
+	if err == nil || err.Error() != want || fleet.HintOf(err) != "specify one by ID: a for cp-2, b for worker-3" {
 		t.Fatalf("got %v, hint %q", err, fleet.HintOf(err))
 	}
 	joined := errors.Join(fleet.Errorf(fleet.NotFound, "no such server"), fleet.Errorf(fleet.Invalid, "install: %w", err))

@@ -31,8 +31,8 @@ func TestAnUnusableUUIDIsRefusedWithTheReason(t *testing.T) {
 		{"4c4c4544-0042-3510-8050", "is not a UUID"},
 		{"00000000-0000-0000-0000-d050996b1234", "mostly one character"},
 		{"ffffffff-ffff-ffff-ffff-ffffffffffff", "mostly one character"},
-		{"00000000-0000-0000-0000-000000000000", "ends in zeroes"},
-		{"4c4c4544-0042-3510-8050-000000000000", "ends in zeroes"},
+		{"00000000-0000-0000-0000-000000000000", "ends in zeros"},
+		{"4c4c4544-0042-3510-8050-000000000000", "ends in zeros"},
 		{"03000200-0400-0500-0006-000700080009", "placeholder"},
 		{"FEFEFEFE-FEFE-FEFE-FEFE-FEFEFEFEFEFE", "placeholder"},
 	} {

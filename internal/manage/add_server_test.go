@@ -50,16 +50,16 @@ func TestAServerThatCannotBeAddedIsRefused(t *testing.T) {
 	}{
 		{"no name", client.NewServer{Address: "192.0.2.11"}, fleet.Invalid, "DNS label", "63"},
 		{"a name that is no host name", client.NewServer{Name: "Bad_Name", Address: "192.0.2.11"}, fleet.Invalid, "DNS label", "63"},
-		{"the name is taken", client.NewServer{Name: "db-1", Address: "192.0.2.11"}, fleet.Conflict, "there is a server db-1 already, at 192.0.2.10", "another name"},
-		{"the name is a rented server's", client.NewServer{Name: "rented", Address: "192.0.2.11"}, fleet.Conflict, "there is a server rented", "another name"},
-		{"the address is taken", client.NewServer{Name: "db-2", Address: "192.0.2.10"}, fleet.Conflict, "server db-1 has the address 192.0.2.10", "server show db-1"},
-		{"the address is taken, at another port", client.NewServer{Name: "db-2", Address: "192.0.2.10:2222"}, fleet.Conflict, "server db-1 has the address", "server show db-1"},
-		{"the address is a rented server's", client.NewServer{Name: "db-2", Address: rented.IPv4}, fleet.Conflict, "server rented has the address", "server show rented"},
-		{"a forwarded port is taken", client.NewServer{Name: "vm-3", Address: "127.0.0.1:2201"}, fleet.Conflict, "server vm-1 has the address", "server show vm-1"},
-		{"a DNS name", client.NewServer{Name: "db-2", Address: "db-2.example.com"}, fleet.Invalid, "is not an IP address", "look up the address"},
+		{"the name is taken", client.NewServer{Name: "db-1", Address: "192.0.2.11"}, fleet.Conflict, "server db-1 already exists, at 192.0.2.10", "another name"},
+		{"the name is a rented server's", client.NewServer{Name: "rented", Address: "192.0.2.11"}, fleet.Conflict, "server rented already exists", "another name"},
+		{"the address is taken", client.NewServer{Name: "db-2", Address: "192.0.2.10"}, fleet.Conflict, "server db-1 already has the address 192.0.2.10", "server show db-1"},
+		{"the address is taken, at another port", client.NewServer{Name: "db-2", Address: "192.0.2.10:2222"}, fleet.Conflict, "server db-1 already has the address", "server show db-1"},
+		{"the address is a rented server's", client.NewServer{Name: "db-2", Address: rented.IPv4}, fleet.Conflict, "server rented already has the address", "server show rented"},
+		{"a forwarded port is taken", client.NewServer{Name: "vm-3", Address: "127.0.0.1:2201"}, fleet.Conflict, "server vm-1 already has the address", "server show vm-1"},
+		{"a DNS name", client.NewServer{Name: "db-2", Address: "db-2.example.com"}, fleet.Invalid, "is not an IP address", "resolve them"},
 		{"an unknown architecture", client.NewServer{Name: "db-2", Address: "192.0.2.11", Architecture: "riscv64"}, fleet.Invalid, "riscv64", "amd64"},
 		{"a host key that is none", client.NewServer{Name: "db-2", Address: "192.0.2.11", HostKey: "MD5:16:27"}, fleet.Invalid, "MD5:16:27", "ssh-keygen"},
-		{"an account of Robot", client.NewServer{Name: "db-2", Address: "192.0.2.11", Account: "robot"}, fleet.Invalid, "account robot is at hetzner_robot", "provider manual"},
+		{"an account of Robot", client.NewServer{Name: "db-2", Address: "192.0.2.11", Account: "robot"}, fleet.Invalid, "account robot uses provider hetzner_robot", "provider manual"},
 		{"an account whose name is none", client.NewServer{Name: "db-2", Address: "192.0.2.11", Account: "my basement"}, fleet.Invalid, "DNS label", "63"},
 	} {
 		_, err := l.AddServer(t.Context(), "ada", tc.n)
@@ -70,7 +70,7 @@ func TestAServerThatCannotBeAddedIsRefused(t *testing.T) {
 		t.Errorf("%d accounts: a refusal made one", n)
 	}
 	_, err := l.RenameServer(t.Context(), "ada", "vm-1", "db-1")
-	assertRefused(t, "a rename to a name that is taken", err, fleet.Conflict, "there is a server db-1 already", "another name")
+	assertRefused(t, "a rename to a name that is taken", err, fleet.Conflict, "server db-1 already exists", "another name")
 
 	if s := ok(l.RenameServer(t.Context(), "ada", "vm-1", "vm-9"))(t); s.Name != "vm-9" {
 		t.Errorf("renamed to %s", s.Name)
@@ -96,9 +96,9 @@ func TestAnAddressIsChangedWhereItDoesNoHarm(t *testing.T) {
 		t.Errorf("kept is %+v", kept)
 	}
 	_, err := l.ChangeServerAddress(t.Context(), "ada", "db-1", client.ServerChange{Address: ptr("192.0.2.12")})
-	assertRefused(t, "another server is there", err, fleet.Conflict, "server db-2 has the address", "server show db-2")
+	assertRefused(t, "another server is there", err, fleet.Conflict, "server db-2 already has the address", "server show db-2")
 	_, err = l.ChangeServerAddress(t.Context(), "ada", "rented", client.ServerChange{Address: ptr("192.0.2.77")})
-	assertRefused(t, "a rented server", err, fleet.Invalid, "is at hetzner_robot", "server sync")
+	assertRefused(t, "a rented server", err, fleet.Invalid, "gets its address from hetzner_robot", "server sync")
 }
 
 func TestAServerIsRemovedOnlyIfNothingIsLost(t *testing.T) {
@@ -109,13 +109,13 @@ func TestAServerIsRemovedOnlyIfNothingIsLost(t *testing.T) {
 	c := l.AddCluster(t, "home", "db-1")
 	assertRefused(t, "it belongs to a cluster", l.RemoveServer(t.Context(), "ada", "db-1"), fleet.Conflict, "belongs to a cluster", "--cluster ''")
 	must(t, l.Store.SetState(t.Context(), s.ID, fleet.Known, fleet.Ready))
-	assertRefused(t, "it is a node", l.RemoveServer(t.Context(), "ada", "db-1"), fleet.Conflict, "runs as its node", "talos-manager server leave db-1")
+	assertRefused(t, "it is a node", l.RemoveServer(t.Context(), "ada", "db-1"), fleet.Conflict, "is a running node", "talos-manager server leave db-1")
 	ok(l.Assign(t.Context(), "ada", "db-1", client.AssignmentChange{Cluster: ptr("")}))(t)
 	op := fleet.Operation{ID: fleet.NewID(), Kind: "server.rescue", ServerID: s.ID, ClusterID: c.ID, State: fleet.Waiting, CreatedAt: s.CreatedAt, UpdatedAt: s.CreatedAt}
 	must(t, l.Store.CreateOperation(t.Context(), op, []byte("{}")))
-	assertRefused(t, "an operation works on it", l.RemoveServer(t.Context(), "ada", "db-1"), fleet.Conflict, "has an operation that is not finished", hintInMessage)
+	assertRefused(t, "an operation works on it", l.RemoveServer(t.Context(), "ada", "db-1"), fleet.Conflict, "has an active operation", hintInMessage)
 	_, err := l.ChangeServerAddress(t.Context(), "ada", "db-1", client.ServerChange{Address: ptr("192.0.2.77")})
-	assertRefused(t, "an operation works on it", err, fleet.Conflict, "has an operation that is not finished", "cancel it")
+	assertRefused(t, "an operation works on it", err, fleet.Conflict, "has an active operation", "cancel it")
 	assertRefused(t, "a rented server", l.RemoveServer(t.Context(), "ada", "rented"), fleet.Conflict, "still listed by its account", hintInMessage)
 	ok(l.AddServer(t.Context(), "ada", client.NewServer{Name: "db-2", Address: "192.0.2.12"}))(t)
 	must(t, l.RemoveServer(t.Context(), "ada", "db-2"))

@@ -80,11 +80,11 @@ func TestAFirewallBelongsToTheFilesOnlyOnceTheyHadIt(t *testing.T) {
 	l.apply(cluster + "firewall: {on: true, kubernetes: [everywhere], ports: [web]}")
 	assertSaved("a file has it", fleet.FirewallSettings{On: true, Ports: []string{"web: tcp 80,443"}})
 
-	if p := l.apply(cluster); len(p.Warnings) != 1 || !strings.Contains(p.Warnings[0].Message, "switched off at once") {
+	if p := l.apply(cluster); len(p.Warnings) != 1 || !strings.Contains(p.Warnings[0].Message, "disabled immediately") {
 		t.Errorf("its removal has the warnings %+v", p.Warnings)
 	}
 	assertSaved("the file has lost it", fleet.FirewallSettings{})
-	if p := l.apply(cluster + "firewall: {ports: [web]}"); len(p.Warnings) != 1 || !strings.Contains(p.Warnings[0].Message, "stays off") {
+	if p := l.apply(cluster + "firewall: {ports: [web]}"); len(p.Warnings) != 1 || !strings.Contains(p.Warnings[0].Message, "stays disabled") {
 		t.Errorf("settings without on have the warnings %+v", p.Warnings)
 	}
 }

@@ -36,8 +36,8 @@ func TestFilesOrderAndDeleteOnlyWithAYesToThat(t *testing.T) {
 	}
 	withFingerprint := files(3, "")
 	withFingerprint.Fingerprint = plan.Fingerprint
-	refused(withFingerprint, "no yes to that sum")
-	refused(files(4, "107.97"), "the yes is to 107.97")
+	refused(withFingerprint, "does not confirm that cost")
+	refused(files(4, "107.97"), "the confirmed cost is 107.97")
 	ok(l.ApplyFiles(ctx, "ada", files(3, "107.97")))(t)
 	ok(l.ApplyFiles(ctx, "ada", files(3, "")))(t)
 

@@ -158,13 +158,13 @@ func TestImportNamesEveryEditThatPlanNeeds(t *testing.T) {
 		note, refusal string
 		make          func(*fleetfile.Fleet)
 	}
-	endpoint := edit{"add endpoint: https://HOST:6443 to the Cluster", "write it as https://HOST:6443", func(f *fleetfile.Fleet) {
+	endpoint := edit{"add endpoint: https://HOST:6443 to the Cluster", "use https://HOST:6443", func(f *fleetfile.Fleet) {
 		f.Clusters[0].Endpoint = "https://k8s.example.org:6443"
 	}}
 	names := edit{"replace each UUID with the server's name", "replace it with the server's name", func(f *fleetfile.Fleet) {
 		f.Servers[0].Name, f.Servers[1].Name = "controlplane", "worker"
 	}}
-	bundle := edit{"remove secrets from the Cluster", "are in none of the files", func(f *fleetfile.Fleet) {
+	bundle := edit{"remove secrets from the Cluster", "are not in the files", func(f *fleetfile.Fleet) {
 		f.Clusters[0].Secrets = fleetfile.Value{}
 	}}
 	tools := []struct {
@@ -200,8 +200,8 @@ func TestValuesOfASecretPatchDoNotReplaceWordsOfMessages(t *testing.T) {
 	l := newFilesLab(t)
 	const env = "env: {A: has, B: address, C: swordfish, D: patch, E: secret, F: line, G: write, PASSWORD: node}"
 	for setting, wanted := range map[string][]string{
-		"kubelet: {nodeIP: {validSubnets: [10.9.0.0/16]}}": {"the node has no address in [secret] (", "give the node an address"},
-		"files: [{path: /var/a, content: swordfish}]":      {`patch \"p\": line 1`, "it has no op", "write op: create"},
+		"kubelet: {nodeIP: {validSubnets: [10.9.0.0/16]}}": {"the node has no address in [secret] (", "assign the node an address"},
+		"files: [{path: /var/a, content: swordfish}]":      {`patch \"p\": line 1`, "op is missing", "use op: create"},
 		"unknown: swordfish":                               {"no Talos version has machine.unknown"},
 	} {
 		got := l.planSecretPatch("machine: {" + env + ", " + setting + "}")

@@ -47,7 +47,7 @@ func TestARedactedPatchKeepsItsSecret(t *testing.T) {
 		t.Error("the edit lost the secret")
 	}
 
-	l.assertRefused("a secret in a new place", files(strings.Replace(exported, "      password:", "      auth:", 1)), "the text around it has changed")
+	l.assertRefused("a secret in a new place", files(strings.Replace(exported, "      password:", "      auth:", 1)), "the surrounding text has changed")
 	l.assertHidden("the events", ok(l.Store.Events(t.Context(), store.EventFilter{}))(t), "hunter2")
 }
 
@@ -86,7 +86,7 @@ func TestAStoredSecretGoesToNoOtherDestination(t *testing.T) {
 		ClusterID: l.prod().ID, Destination: "https://s3.example.com/backups", KeyID: "AK1", Secret: "hunter2-hunter2", Recipient: recipient,
 	}))
 	l.assertPlan("the export", files(l.export()))
-	l.assertRefused("another host", files(strings.Replace(l.export(), "s3.example.com", "s3.example.net", 1)), "secret cluster/prod/backups.secret is in none of the files")
+	l.assertRefused("another host", files(strings.Replace(l.export(), "s3.example.com", "s3.example.net", 1)), "secret cluster/prod/backups.secret is neither in the files")
 }
 
 func TestAPatchThatFilesKeepSecretStaysSecret(t *testing.T) {

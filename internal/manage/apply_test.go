@@ -71,7 +71,7 @@ func TestFilesAndAPolicyDoNotUndoEachOther(t *testing.T) {
 		t.Error("an equal policy was set again, which forgets what had stopped it")
 	}
 	l.assertPlan("a later version counts", files(strings.Replace(withPolicy, "v1.13.4", "v1.13.6", 1)), "change Cluster prod: talosVersion")
-	l.assertRefused("without a policy, the file is out of date", files(prodFile), "f.yaml:12 refused", "write talosVersion: v1.13.5")
+	l.assertRefused("without a policy, the file is out of date", files(prodFile), "f.yaml:12 refused", "set talosVersion: v1.13.5")
 }
 
 func TestMistakesAreRefusedAtTheirLine(t *testing.T) {
@@ -88,7 +88,7 @@ func TestMistakesAreRefusedAtTheirLine(t *testing.T) {
 		{"a mistake in a patch", prodWith("sysctls: {", "sysclts: {"), []string{"f.yaml:7 invalid", "cp-1, db-1 would break", "sysclts"}},
 		{"a server in two accounts", prodFile + cloud + "--- {kind: Server, name: db-2}", []string{"f.yaml:19 invalid", "cloud/db-2, robot/db-2"}},
 		{"one server by two names", prodFile + "--- {kind: Server, name: robot/db-1}", []string{"f.yaml:18 invalid", "f.yaml:17"}},
-		{"an address that is taken", prodWith("10.0.0.3", "10.0.0.2"), []string{"f.yaml:17 conflict", "is that of server cp-1"}},
+		{"an address that is taken", prodWith("10.0.0.3", "10.0.0.2"), []string{"f.yaml:17 conflict", "is already used by server cp-1"}},
 		{"an address outside the network", prodWith("10.0.0.3", "10.1.0.3"), []string{"f.yaml:17 invalid", "not in the private network"}},
 		{"a network without an address", prodWith("10.0.0.0/16", "10.0.0.2/32"), []string{"f.yaml:15 invalid", "10.0.0.3"}},
 		{"versions that do not fit", prodWith("v1.35.2", "v1.20.0"), []string{"f.yaml:13 invalid"}},
@@ -97,11 +97,11 @@ func TestMistakesAreRefusedAtTheirLine(t *testing.T) {
 		{"an unknown extension", prodAnd("schematic: s") + "--- {kind: Schematic, name: s, customization: {systemExtensions: {officialExtensions: [siderolabs/nope]}}}", []string{"f.yaml:19 invalid", "nope"}},
 		{"a role without a cluster", prodWith("db-1, cluster: prod", "db-1"), []string{"f.yaml:17 invalid", "but no cluster"}},
 		{"a token that does not work", prodFile + strings.Replace(cloud, token[:4], "zzzz", 1), []string{"f.yaml:18 ", "account cloud"}},
-		{"a secret that nobody has", prodFile + "--- {kind: Notifier, name: ops, via: slack, address: {secret: ops}}", []string{"f.yaml:18 invalid: secret ops is in none of the files"}},
+		{"a secret that nobody has", prodFile + "--- {kind: Notifier, name: ops, via: slack, address: {secret: ops}}", []string{"f.yaml:18 invalid: secret ops is neither in the files"}},
 		{"an account's bad name", "{kind: Account, name: A B, provider: hetzner_cloud, token: {secret: x}}", []string{`"A B"`}},
 		{"a channel's bad name", "{kind: Notifier, name: A B, via: slack, address: {secret: x}}", []string{`"A B"`}},
-		{"rules in a circle", prodFile + "--- {kind: Rule, name: a, match: db, labels: {x: a}, after: [b]}\n--- {kind: Rule, name: b, match: db, labels: {x: b}, after: [a]}", []string{"f.yaml:18 invalid", "come after each other"}},
-		{"a renamed cluster", prodWith("name: prod", "name: production", "cluster: prod", "cluster: production"), []string{"f.yaml:10 refused", "a cluster keeps its name"}},
+		{"rules in a circle", prodFile + "--- {kind: Rule, name: a, match: db, labels: {x: a}, after: [b]}\n--- {kind: Rule, name: b, match: db, labels: {x: b}, after: [a]}", []string{"f.yaml:18 invalid", "cycle of rules"}},
+		{"a renamed cluster", prodWith("name: prod", "name: production", "cluster: prod", "cluster: production"), []string{"f.yaml:10 refused", "clusters cannot be renamed"}},
 	} {
 		l.assertRefused(c.reason, files(c.text), c.want...)
 	}
@@ -115,16 +115,16 @@ func TestFilesDoNotHarmARunningCluster(t *testing.T) {
 	otherSecrets := fmt.Sprintf("secrets: %q", ok(secrets())(t))
 
 	l.assertRefused("a node without its cluster", files(prodWith("db-1, cluster: prod", "db-1")), "f.yaml:17 refused", "server leave db-1")
-	l.assertRefused("another role", files(prodWith("role: worker", "role: controlplane")), "f.yaml:17 refused", "keeps the role")
+	l.assertRefused("another role", files(prodWith("role: worker", "role: controlplane")), "f.yaml:17 refused", "role cannot change")
 	l.assertRefused("a misspelled role", files(prodWith("role: worker", "role: master")), `unknown role "master"`)
 	l.assertRefused("only secrets, with prune", pruning("{kind: Secrets, name: s, values: {a: b}}"), "only secrets")
 	l.assertPlan("a rule for the disk, which the install has used", files(prodWith("role: worker", "role: worker, installDisk: 'rule:smallest'")))
 	l.assertRefused("another endpoint", files(prodWith("k8s.example", "api.example")), "f.yaml:11 refused", "cluster endpoint prod")
-	l.assertRefused("other secrets", files(prodAnd(otherSecrets)), "f.yaml:16 refused", "its nodes have others")
-	l.assertRefused("an older minor version", files(prodWith("v1.13.4", "v1.12.4")), "f.yaml:12 invalid", "never taken back")
+	l.assertRefused("other secrets", files(prodAnd(otherSecrets)), "f.yaml:16 refused", "its nodes use different secrets")
+	l.assertRefused("an older minor version", files(prodWith("v1.13.4", "v1.12.4")), "f.yaml:12 invalid", "never downgraded")
 
 	p := l.plan(pruning(config))
-	if got := summarize(p); !strings.Contains(got, "refused: Cluster prod was in f.yaml and cannot be pruned: it runs already") || len(p.Changes) > 0 {
+	if got := summarize(p); !strings.Contains(got, "refused: Cluster prod was in f.yaml and cannot be pruned: it is already running") || len(p.Changes) > 0 {
 		t.Errorf("a cluster in no file, with prune:\n%s", got)
 	}
 	if listed := fmt.Sprint(p.NotInFiles); !strings.Contains(listed, "{Cluster prod  true}") {
@@ -169,17 +169,17 @@ func TestAClusterThatRunsGetsNoNewSecrets(t *testing.T) {
 	l.start()
 	other := &filesLab{Lab: newLab(t), t: t}
 	other.RentServers(t, "cp-1", "db-1")
-	other.assertRefused("an export without its secrets", files(l.export()), "refused: the secrets of cluster prod are in none of the files", "lock its nodes out")
+	other.assertRefused("an export without its secrets", files(l.export()), "refused: the secrets of cluster prod are not in the files", "lock its nodes out")
 
 	other.Hooks = runningNode{other.Hooks, "db-1"}
-	other.assertRefused("a file that does not mention secrets", files(prodFile), "f.yaml:9 refused", "server db-1 runs as a node")
+	other.assertRefused("a file that does not mention secrets", files(prodFile), "f.yaml:9 refused", "server db-1 is a running node")
 
 	withSecrets := prodAnd(fmt.Sprintf("secrets: %q", l.prod().Secrets))
 	if p := other.plan(files(strings.Replace(withSecrets, ":6443", "", 1))); len(p.Refusals) > 0 {
 		t.Errorf("a cluster that runs behind a load balancer on port 443: %s", summarize(p))
 	}
 	other.apply(withSecrets)
-	if got := summarize(other.plan(pruning("{kind: Config, name: base}"))); !strings.Contains(got, "cannot be pruned: server db-1 runs as a node") {
+	if got := summarize(other.plan(pruning("{kind: Config, name: base}"))); !strings.Contains(got, "cannot be pruned: server db-1 is a running node") {
 		t.Errorf("a cluster that is not taken over yet, with prune:\n%s", got)
 	}
 }
@@ -287,10 +287,10 @@ func TestAPlanNamesTheServersOfRules(t *testing.T) {
 	want(files(prodFile+db+fast), "[]", "")
 	want(files(prodFile+strings.Replace(db, "match: db", "match: '1'", 1)), "[{db true [cp-1 db-1] false}]", "")
 	want(files(prodFile+strings.Replace(db, ", off: true", "", 1)), "[{db false [db-1] false}]",
-		"rule db changes labels and taints at once, on db-1; a NoExecute taint evicts the pods that do not tolerate it from db-1")
+		"rule db changes labels and taints immediately on db-1; a NoExecute taint evicts the pods that do not tolerate it from db-1")
 	prune := files(prodFile)
 	prune.Prune = true
-	want(prune, "[]", "rule fast changes labels and taints at once, on cp-1, where their labels match")
+	want(prune, "[]", "rule fast changes labels and taints immediately on cp-1, where their labels match")
 }
 
 func TestOnlyAnApplyThatCanSucceedReachesOut(t *testing.T) {

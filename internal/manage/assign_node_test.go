@@ -27,13 +27,13 @@ func TestARunningNodeTakesWhatAnApplyOrUpgradeCanBring(t *testing.T) {
 		text, hint string
 	}{
 		{"another cluster", client.AssignmentChange{Cluster: new("other")}, "secrets and data", leave},
-		{"another role", client.AssignmentChange{Role: new(client.Worker)}, "keeps the role", leave},
+		{"another role", client.AssignmentChange{Role: new(client.Worker)}, "role cannot change", leave},
 		{"another name", client.AssignmentChange{Hostname: new("plane")}, "cannot rename", leave},
 		{"another disk", client.AssignmentChange{InstallDisk: new("serial:A")}, "another disk", leave},
 		{"another EPHEMERAL disk", client.AssignmentChange{EphemeralDisk: new("wwid:eui.2")}, "cannot move EPHEMERAL", leave},
-		{"an address that it does not have", client.AssignmentChange{PrivateIP: new("10.0.1.3")}, "knows it by its private address", leave},
-		{"no address", client.AssignmentChange{PrivateIP: new("")}, "knows it by its private address", leave},
-		{"a draft", client.AssignmentChange{DiskPolicy: new("wipe-all"), Draft: true}, "no applies", "without a draft"},
+		{"an address that it does not have", client.AssignmentChange{PrivateIP: new("10.0.1.3")}, "identifies it by its private address", leave},
+		{"no address", client.AssignmentChange{PrivateIP: new("")}, "identifies it by its private address", leave},
+		{"a draft", client.AssignmentChange{DiskPolicy: new("wipe-all"), Draft: true}, "skipped by applies", "without a draft"},
 		{"the endpoint's address", client.AssignmentChange{PrivateIP: new("10.0.1.2")}, "is the endpoint", "talos-manager cluster endpoint prod"},
 	} {
 		_, err := l.Assign(ctx, "ada", "control-plane-1", tc.change)
@@ -43,7 +43,7 @@ func TestARunningNodeTakesWhatAnApplyOrUpgradeCanBring(t *testing.T) {
 	}
 
 	_, err := l.Assign(ctx, "ada", "control-plane-1", client.AssignmentChange{Patch: new("machine: {nope: 1}")})
-	if want := "compare the patch with the reference of this Talos version"; fleet.HintOf(err) != want {
+	if want := "check the patch against the reference for this Talos version"; fleet.HintOf(err) != want {
 		t.Errorf("a broken patch: %v; the hint is %q, want %q without a draft", err, fleet.HintOf(err), want)
 	}
 

@@ -28,7 +28,7 @@ func TestSeveralManagersNeedOneFolderForBackups(t *testing.T) {
 		{"all reach a storage", several, "https://fsn1.your-objectstorage.com/backups", false},
 		{"there are no backups", several, "", false},
 	} {
-		if got := tc.by.BackupWarning(fleet.BackupPlan{Destination: tc.to}); strings.Contains(got, "from one shared volume") != tc.warns {
+		if got := tc.by.BackupWarning(fleet.BackupPlan{Destination: tc.to}); strings.Contains(got, "from a shared volume") != tc.warns {
 			t.Errorf("%s: it says %q", tc.why, got)
 		}
 	}
@@ -56,5 +56,5 @@ func TestAnUnreadableDestinationIsNotReportedAsEmpty(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err := l.Backups(t.Context(), c)
-	assertRefused(t, "not a directory", err, fleet.Unavailable, "the destination cannot be listed", "look at the folder")
+	assertRefused(t, "not a directory", err, fleet.Unavailable, "the destination cannot be listed", "check the directory")
 }

@@ -36,7 +36,7 @@ func TestSecretsAreReplacedUntilAMachineHasThem(t *testing.T) {
 		t.Error("a worker's config is taken for a bundle")
 	}
 	must(t, l.Store.MarkBootstrapped(ctx, c.ID, time.Now()))
-	if err := l.ReplaceSecrets(ctx, "test", "prod", bundle); fleet.KindOf(err) != fleet.Refused || !strings.Contains(err.Error(), "it runs already") {
+	if err := l.ReplaceSecrets(ctx, "test", "prod", bundle); fleet.KindOf(err) != fleet.Refused || !strings.Contains(err.Error(), "it is already running") {
 		t.Errorf("a cluster that runs: %v", err)
 	}
 }

@@ -63,17 +63,17 @@ func TestNewVersionsOfARunningClusterBecomeWantedVersions(t *testing.T) {
 	plane := ok(l.Store.Server(ctx, "control-plane-1"))(t)
 	ok(l.Store.ClaimBootstrap(ctx, c.ID, plane.ID))(t)
 	_, err = l.UpdateCluster(ctx, "test", "prod", older)
-	assertRefused(t, "it is about to run", err, fleet.Refused, "is chosen", "upgrade")
+	assertRefused(t, "it is about to run", err, fleet.Refused, "is already selected", "upgrade")
 	must(t, l.Store.MarkBootstrapped(ctx, c.ID, time.Now()))
 	for _, tc := range []struct {
 		why    string
 		change client.ClusterChange
 		text   string
 	}{
-		{"back to an older Kubernetes", older, "older than v1.36.0, which runs"},
+		{"back to an older Kubernetes", older, "older than the running v1.36.0"},
 		{"back to an older Talos", client.ClusterChange{TalosVersion: ptr("v1.12.0")}, ""},
 		{"two minors at once", client.ClusterChange{TalosVersion: ptr("v1.14.1"), KubernetesVersion: ptr("v1.38.0")}, ""},
-		{"newer than this program", client.ClusterChange{TalosVersion: ptr("v1.99.0")}, "newer than this program"},
+		{"newer than this program", client.ClusterChange{TalosVersion: ptr("v1.99.0")}, "is too new"},
 	} {
 		_, err = l.UpdateCluster(ctx, "test", "prod", tc.change)
 		assertRefused(t, tc.why, err, fleet.Invalid, tc.text, "")
@@ -87,7 +87,7 @@ func TestNewVersionsOfARunningClusterBecomeWantedVersions(t *testing.T) {
 	if got.TalosVersion != "v1.13.0" || got.WantedTalos != "v1.14.1" || got.KubernetesVersion != "v1.36.0" || got.WantedKubernetes != "v1.37.0" {
 		t.Errorf("cluster %+v", got)
 	}
-	if said := l.LastEvent(t, "cluster.update"); said != "ada: prod: wanted Talos none -> v1.14.1, wanted Kubernetes none -> v1.37.0" {
+	if said := l.LastEvent(t, "cluster.update"); said != "ada: prod: target Talos none -> v1.14.1, target Kubernetes none -> v1.37.0" {
 		t.Error(said)
 	}
 	got = ok(l.UpdateCluster(ctx, "ada", "prod", client.ClusterChange{TalosVersion: ptr("v1.13.0"), KubernetesVersion: ptr("v1.36.0")}))(t)
@@ -109,7 +109,7 @@ func TestNewVersionsOfARunningClusterBecomeWantedVersions(t *testing.T) {
 	}
 
 	_, err = l.Assign(ctx, "test", "worker-1", client.AssignmentChange{PrivateIP: ptr("192.168.0.1")})
-	assertRefused(t, "an address of another network", err, fleet.Invalid, "not in the private network 10.0.0.0/16", "address of the network")
+	assertRefused(t, "an address of another network", err, fleet.Invalid, "not in the private network 10.0.0.0/16", "address in that network")
 	ok(l.Assign(ctx, "test", "worker-1", client.AssignmentChange{PrivateIP: ptr("10.0.0.7")}))(t)
 	_, err = l.UpdateCluster(ctx, "test", "prod", client.ClusterChange{PrivateNetwork: ptr("192.168.0.0/24")})
 	assertRefused(t, "its servers are not in that network", err, fleet.Invalid, "worker-1", "")

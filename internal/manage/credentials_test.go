@@ -22,7 +22,7 @@ func TestNewCredentialsMustListTheSameServers(t *testing.T) {
 		kind fleet.Kind
 		says string
 	}{
-		{"none", client.Credentials{}, fleet.Invalid, "needs a webservice user"},
+		{"none", client.Credentials{}, fleet.Invalid, "requires a webservice user"},
 		{"wrong ones", client.Credentials{User: login, Password: "another"}, fleet.Unauthorized, "new credentials of account"},
 	} {
 		if _, err := l.RotateCredentials(ctx, "test", robot.ID, tc.to); fleet.KindOf(err) != tc.kind || !strings.Contains(err.Error(), tc.says) {

@@ -183,7 +183,7 @@ func TestRestoreKeepsSettingsPastTheLimits(t *testing.T) {
 
 	config = strings.Replace(config, "innermost", nestedAliases(10), 1)
 	_, _, err = takeover.FromConfig(ctx, l.Manager, "test", client.NewCluster{Name: "other", Secrets: config}, "")
-	managetest.AssertRefused(t, "aliases", err, fleet.Invalid, "aliases expand", "fewer aliases")
+	managetest.AssertRefused(t, "aliases", err, fleet.Invalid, "aliases expand", "fewer nested aliases")
 }
 
 func TestCanceledRequestsStopBetweenDocuments(t *testing.T) {

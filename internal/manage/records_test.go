@@ -44,7 +44,7 @@ func TestAnAccountIsKeptOnlyIfItsCredentialsWork(t *testing.T) {
 
 	good.Name = "again"
 	_, err := l.AddAccount(t.Context(), "test", good)
-	assertRefused(t, "the same login under another name", err, fleet.Conflict, "credentials of account robot", "you need not do anything")
+	assertRefused(t, "the same login under another name", err, fleet.Conflict, "same credentials as account robot", "no action is needed")
 }
 
 func unknownCloudToken() string { return strings.Repeat("x", 64) }
@@ -95,7 +95,7 @@ func TestAnAccountInUseStays(t *testing.T) {
 	l := newLab(t)
 	l.RentServers(t, "worker-1")
 	l.AddCluster(t, "prod", "worker-1")
-	assertRefused(t, "it has a server of a cluster", l.RemoveAccount(t.Context(), "test", "robot"), fleet.Conflict, "worker-1", "take them out")
+	assertRefused(t, "it has a server of a cluster", l.RemoveAccount(t.Context(), "test", "robot"), fleet.Conflict, "worker-1", "detach these servers")
 	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Cluster: ptr("")}))(t)
 	must(t, l.RemoveAccount(t.Context(), "ada", "robot"))
 	if got := l.LastEvent(t, "account.remove"); got != "ada: removed robot" {
@@ -146,7 +146,7 @@ func TestAClusterWithServersStays(t *testing.T) {
 	l.RentServers(t, "worker-1")
 	l.AddCluster(t, "prod", "worker-1")
 	assertRefused(t, "it has a server", l.DeleteCluster(t.Context(), "test", "prod"), fleet.Refused, "1 servers", "talos-manager down prod")
-	assertRefused(t, "it has a server", l.DeleteCluster(t.Context(), "test", "prod"), fleet.Refused, "1 servers", "you cannot log in")
+	assertRefused(t, "it has a server", l.DeleteCluster(t.Context(), "test", "prod"), fleet.Refused, "1 servers", "you cannot access")
 	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Cluster: ptr("")}))(t)
 	must(t, l.DeleteCluster(t.Context(), "test", "prod"))
 }
@@ -161,7 +161,7 @@ func TestATalosconfigNamesTheControlPlanesAndIsAudited(t *testing.T) {
 	if !strings.Contains(text, plane.IPv4) || strings.Contains(text, worker.IPv4) {
 		t.Errorf("endpoints in\n%s", text)
 	}
-	if got := l.LastEvent(t, "cluster.talosconfig"); got != "ada: admin talosconfig of prod handed out" {
+	if got := l.LastEvent(t, "cluster.talosconfig"); got != "ada: admin talosconfig of prod issued" {
 		t.Error(got)
 	}
 }
@@ -179,7 +179,7 @@ func TestRulesAndSchematicsAreChecked(t *testing.T) {
 	l.RentServers(t, "worker-1")
 	c := l.AddCluster(t, "prod", "worker-1")
 	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Schematic: ptr("gpu")}))(t)
-	assertRefused(t, "a schematic in use", l.DeleteSchematic(t.Context(), "test", "gpu"), fleet.Conflict, "worker-1", "another one first")
+	assertRefused(t, "a schematic in use", l.DeleteSchematic(t.Context(), "test", "gpu"), fleet.Conflict, "worker-1", "a different one first")
 
 	must(t, l.DeleteRule(t.Context(), "test", ok(l.AddRule(t.Context(), "test", fleet.Rule{Match: "db", Labels: map[string]string{"a": "b"}}))(t).ID))
 	for _, r := range []fleet.Rule{

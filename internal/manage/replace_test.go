@@ -36,7 +36,7 @@ func TestAServerReplacesAnother(t *testing.T) {
 	if h.Contents.PatchIndex("swap") < 0 || h.Contents.PatchIndex("address") >= 0 || len(h.Contents.Variables) != 1 {
 		t.Errorf("it gets %+v", h.Contents)
 	}
-	if left := strings.Join(h.Warnings, "; "); !strings.Contains(left, "patch address of worker-1 names "+old.IPv4) || !strings.Contains(left, "variable at of worker-1") || len(h.Warnings) != 2 {
+	if left := strings.Join(h.Warnings, "; "); !strings.Contains(left, "patch address of worker-1 refers to "+old.IPv4) || !strings.Contains(left, "variable at of worker-1") || len(h.Warnings) != 2 {
 		t.Errorf("it does not take over %q", left)
 	}
 	for range 2 { // the second call changes nothing
@@ -75,8 +75,8 @@ func TestAServerInUseCannotBeAReplacement(t *testing.T) {
 		text, hint string
 		address    bool
 	}{
-		{"itself", "worker-1", fleet.Invalid, "its own place", "server list", false},
-		{"a node", "worker-2", fleet.Refused, "runs as a node", "server list", false},
+		{"itself", "worker-1", fleet.Invalid, "cannot replace itself", "server list", false},
+		{"a node", "worker-2", fleet.Refused, "is a running node", "server list", false},
 		{"one of another cluster", "other-1", fleet.Refused, "another cluster", "server assign other-1 --cluster ''", false},
 		{"one that is to be something else", "control-plane-1", fleet.Refused, "is assigned as a controlplane", "--role worker", false},
 		{"an address that is none", "spare-1", fleet.Invalid, "no private address", "", true},

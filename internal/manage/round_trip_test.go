@@ -107,7 +107,7 @@ func TestAnyFleetSurvivesExportAndApply(t *testing.T) {
 
 // rightRefusal matches what one fleet's files rightly get on top of another: they seem to rename a cluster, or the other fleet has
 // one more account with a server of the same name.
-var rightRefusal = regexp.MustCompile(`a cluster keeps its name|means more than one server|server \S+ is at \S+, not at`)
+var rightRefusal = regexp.MustCompile(`clusters cannot be renamed|matches more than one server|server \S+ is at \S+, not at`)
 
 // dropKeptFields resets what a cluster keeps against its file: an issuer and a form that the file leaves out, and a newer Talos if a
 // policy upgrades it.

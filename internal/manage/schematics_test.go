@@ -56,15 +56,15 @@ func TestPartsUnknownToTheFactoryAreRejected(t *testing.T) {
 		text string
 		hint string
 	}{
-		{"misspelt", manage.SchematicEdit{Parts: extensions("gvisr")}, fleet.Invalid, "has for Talos v1.14.1 no extension siderolabs/gvisr", "siderolabs/gvisor"},
+		{"misspelt", manage.SchematicEdit{Parts: extensions("gvisr")}, fleet.Invalid, "for Talos v1.14.1, the Image Factory has no extension siderolabs/gvisr", "siderolabs/gvisor"},
 		{"misspelt in YAML", manage.SchematicEdit{YAML: ptr("customization: {systemExtensions: {officialExtensions: [siderolabs/zsf]}}")}, fleet.Invalid, "no extension siderolabs/zsf", "siderolabs/zfs"},
 		{"like nothing else", manage.SchematicEdit{Parts: extensions("quantum")}, fleet.Invalid, "no extension siderolabs/quantum", "schematic extensions --talos-version v1.14.1"},
-		{"not in that version", manage.SchematicEdit{Parts: extensions("drbd"), TalosVersion: "v1.15.0-alpha.0"}, fleet.Invalid, "has for Talos v1.15.0-alpha.0 no extension siderolabs/drbd", "schematic extensions"},
+		{"not in that version", manage.SchematicEdit{Parts: extensions("drbd"), TalosVersion: "v1.15.0-alpha.0"}, fleet.Invalid, "for Talos v1.15.0-alpha.0, the Image Factory has no extension siderolabs/drbd", "schematic extensions"},
 		{"no such version", manage.SchematicEdit{Parts: extensions("drbd"), TalosVersion: "v1.14.77"}, fleet.NotFound, "v1.14.77", "Talos version"},
 		{"no such board", manage.SchematicEdit{Parts: &fleet.Customization{Overlay: fleet.Overlay{Name: "rpi-generic"}}}, fleet.Invalid, "no overlay rpi-generic", "rpi_generic"},
-		{"a secret", manage.SchematicEdit{Parts: &fleet.Customization{KernelArgs: []string{"siderolink.api=https://x?jointoken=hunter2"}}}, fleet.Refused, "a join token of SideroLink", "SideroLinkConfig"},
+		{"a secret", manage.SchematicEdit{Parts: &fleet.Customization{KernelArgs: []string{"siderolink.api=https://x?jointoken=hunter2"}}}, fleet.Refused, "a SideroLink join token", "SideroLinkConfig"},
 		{"a secret in YAML, with parts that have none", manage.SchematicEdit{YAML: ptr("customization: {extraKernelArgs: [a.password=hunter2]}"), Parts: extensions("gvisor")}, fleet.Refused, "a.password", "machine config"},
-		{"an empty name of an extension", manage.SchematicEdit{Parts: extensions("")}, fleet.Invalid, `"" is not the name of an extension`, "siderolabs/gvisor"},
+		{"an empty name of an extension", manage.SchematicEdit{Parts: extensions("")}, fleet.Invalid, `"" is not a valid extension name`, "siderolabs/gvisor"},
 		{"a boot loader of old", manage.SchematicEdit{Parts: &fleet.Customization{Bootloader: "lilo"}}, fleet.Invalid, "lilo", "dual-boot"},
 	} {
 		c.edit.Name = "x"
@@ -97,7 +97,7 @@ func TestASchematicIsChanged(t *testing.T) {
 		t.Error(said)
 	}
 	_, err := l.UpdateSchematic(t.Context(), "test", "sandbox", manage.SchematicEdit{Parts: extensions("gvisor"), BaseID: first})
-	assertRefused(t, "somebody was faster", err, fleet.Conflict, "was changed meanwhile", "schematic show sandbox")
+	assertRefused(t, "somebody was faster", err, fleet.Conflict, "was modified concurrently", "schematic show sandbox")
 	_, err = l.UpdateSchematic(t.Context(), "test", "sandbox", manage.SchematicEdit{Name: "other"})
 	assertRefused(t, "a name that is taken", err, fleet.Conflict, "other", hintInMessage)
 	_, err = l.UpdateSchematic(t.Context(), "test", "none", manage.SchematicEdit{Name: "x"})
@@ -106,7 +106,7 @@ func TestASchematicIsChanged(t *testing.T) {
 	l.RentServers(t, "worker-1")
 	c := ok(l.CreateCluster(t.Context(), "test", client.NewCluster{Name: "prod", Endpoint: "https://203.0.113.9:6443", TalosVersion: "v1.13.9", KubernetesVersion: "1.35.0", Schematic: "sandbox", Secrets: string(ok(secrets())(t))}))(t)
 	_, err = l.UpdateSchematic(t.Context(), "test", "sandbox", manage.SchematicEdit{Parts: extensions("hyperv-guest-agent")})
-	assertRefused(t, "what the version of a cluster that uses it lacks", err, fleet.Invalid, "for Talos v1.13.9 no extension siderolabs/hyperv-guest-agent", hintInMessage)
+	assertRefused(t, "what the version of a cluster that uses it lacks", err, fleet.Invalid, "for Talos v1.13.9, the Image Factory has no extension siderolabs/hyperv-guest-agent", hintInMessage)
 	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Cluster: &c.Name}))(t)
 	server := ok(l.Store.Server(t.Context(), "worker-1"))(t)
 	o := fleet.Operation{ID: fleet.NewID(), Kind: verb.Install.Kind, ServerID: server.ID, ClusterID: c.ID, Actor: "test", State: fleet.Pending, CreatedAt: l.Now()}
@@ -152,11 +152,11 @@ func TestAClusterGetsNoVersionThatItsSchematicLacks(t *testing.T) {
 	ok(l.CreateSchematic(t.Context(), "test", manage.SchematicEdit{Name: "board", Parts: &fleet.Customization{Overlay: fleet.Overlay{Name: "rpi_generic"}}}))(t)
 	n := client.NewCluster{Name: "prod", Endpoint: "https://203.0.113.9:6443", TalosVersion: "v1.13.9", KubernetesVersion: "1.35.0", Schematic: "hyperv", Secrets: string(ok(secrets())(t))}
 	_, err := l.CreateCluster(t.Context(), "test", n)
-	assertRefused(t, "when it is made", err, fleet.Invalid, "cluster prod with schematic hyperv: the image factory has for Talos v1.13.9 no extension siderolabs/hyperv-guest-agent", hintInMessage)
+	assertRefused(t, "when it is made", err, fleet.Invalid, "cluster prod with schematic hyperv: for Talos v1.13.9, the Image Factory has no extension siderolabs/hyperv-guest-agent", hintInMessage)
 	n.TalosVersion = "v1.14.1"
 	ok(l.CreateCluster(t.Context(), "test", n))(t)
 	_, err = l.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{TalosVersion: ptr("v1.13.9")})
-	assertRefused(t, "when its version is changed", err, fleet.Invalid, "for Talos v1.13.9 no extension siderolabs/hyperv-guest-agent", hintInMessage)
+	assertRefused(t, "when its version is changed", err, fleet.Invalid, "for Talos v1.13.9, the Image Factory has no extension siderolabs/hyperv-guest-agent", hintInMessage)
 	ok(l.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{TalosVersion: ptr("v1.13.9"), Schematic: ptr("")}))(t)
 	_, err = l.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{Schematic: ptr("hyperv")})
 	assertRefused(t, "when its schematic is changed", err, fleet.Invalid, "cluster prod with schematic hyperv", hintInMessage)
@@ -165,7 +165,7 @@ func TestAClusterGetsNoVersionThatItsSchematicLacks(t *testing.T) {
 	_, err = l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), Schematic: ptr("hyperv")})
 	assertRefused(t, "when a server has one of its own", err, fleet.Invalid, "server worker-1 with schematic hyperv", hintInMessage)
 	_, err = l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), Schematic: ptr("board")})
-	assertRefused(t, "a board of another architecture", err, fleet.Invalid, "its overlay rpi_generic is for boards with arm64, and this is amd64", "without an overlay")
+	assertRefused(t, "a board of another architecture", err, fleet.Invalid, "its overlay rpi_generic is for arm64 boards, but this is amd64", "without an overlay")
 	l.Sim.Factory.SetFaults(func(f *factory.Faults) { f.Outage = -1 })
 	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Cluster: ptr("prod")}))(t)
 }

@@ -32,16 +32,16 @@ func TestAnAssignmentThatCannotWorkIsRefused(t *testing.T) {
 		{"no such config", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), Config: ptr("nope")}, fleet.NotFound, "nope", ""},
 		{"no such schematic", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), Schematic: ptr("nope")}, fleet.NotFound, "nope", ""},
 		{"no such role", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), Role: ptr("boss")}, fleet.Invalid, "unknown role", "controlplane"},
-		{"a name that is no host name", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), Hostname: ptr("DB1.example.com")}, fleet.Invalid, "DNS label", "db1 would do"},
+		{"a name that is no host name", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), Hostname: ptr("DB1.example.com")}, fleet.Invalid, "DNS label", "try db1"},
 		{"the node name is taken", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), Hostname: ptr("worker-2")}, fleet.Conflict, "worker-2", "another hostname"},
 		{"the private address is taken", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), PrivateIP: ptr("10.0.0.2")}, fleet.Conflict, "10.0.0.2", "another private address"},
-		{"a private address with prefix length", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), PrivateIP: ptr("10.0.0.3/24")}, fleet.Invalid, "10.0.0.3/24", "without a prefix"},
+		{"a private address with prefix length", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), PrivateIP: ptr("10.0.0.3/24")}, fleet.Invalid, "10.0.0.3/24", "omit the prefix"},
 		{"a disk by the name of this boot", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), InstallDisk: ptr("nvme2n1")}, fleet.Invalid, "changes between boots", "WWID"},
 		{"a disk by its path", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), InstallDisk: ptr("/dev/disk/by-id/x")}, fleet.Invalid, "changes between boots", "WWID"},
 		{"a disk it does not have", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), InstallDisk: ptr("eui.9")}, fleet.Invalid, "had no disk eui.9", "server rescue"},
 		{"an empty serial number is no disk", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), InstallDisk: ptr("serial:")}, fleet.Invalid, "no disk serial:", "server rescue"},
 		{"EPHEMERAL without a kind", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), EphemeralDisk: ptr("eui.1")}, fleet.Invalid, "EPHEMERAL", "wwid:"},
-		{"EPHEMERAL on the install disk", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), InstallDisk: ptr("eui.1"), EphemeralDisk: ptr("wwid:eui.1")}, fleet.Invalid, "disk to install on", "leave it empty"},
+		{"EPHEMERAL on the install disk", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), InstallDisk: ptr("eui.1"), EphemeralDisk: ptr("wwid:eui.1")}, fleet.Invalid, "is the install disk", "leave it empty"},
 		{"a patch that Talos does not know", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), Patch: ptr("machine:\n  nonsense: 1\n")}, fleet.Invalid, "nonsense", hintInMessage},
 	} {
 		_, err := l.Assign(t.Context(), "test", tc.server, tc.c)
@@ -72,7 +72,7 @@ func TestAServerWithAnInvalidNodeNameGetsAValidOne(t *testing.T) {
 		t.Errorf("the plan says %+v", p)
 	}
 	s := ok(l.Assign(t.Context(), "test", "DB1.example.com", change))(t)
-	if s.Hostname() != "db1" || !strings.Contains(s.NodeNameWarning(), "finds a server by the name of its node") {
+	if s.Hostname() != "db1" || !strings.Contains(s.NodeNameWarning(), "finds servers by node name") {
 		t.Errorf("its node is %s, with the note %q", s.Hostname(), s.NodeNameWarning())
 	}
 	if s = ok(l.RenameServer(t.Context(), "test", "DB1.example.com", "db1"))(t); s.Hostname() != "db1" || s.NodeNameWarning() != "" {
@@ -93,16 +93,16 @@ func TestANodeKeepsItsRoleAndAControlPlaneLeavesOnlyByForce(t *testing.T) {
 		kind        fleet.Kind // "" if allowed
 		text, hint  string
 	}{
-		{"a node keeps its role", "worker-1", fleet.Ready, true, client.AssignmentChange{Role: new(client.ControlPlane)}, fleet.Refused, "runs as a node", "talos-manager server leave worker-1"},
+		{"a node keeps its role", "worker-1", fleet.Ready, true, client.AssignmentChange{Role: new(client.ControlPlane)}, fleet.Refused, "is a running node", "talos-manager server leave worker-1"},
 		{"a worker may go", "worker-1", fleet.Ready, true, client.AssignmentChange{Cluster: ptr("")}, "", "kubectl delete node worker-1", ""},
-		{"etcd counts a control plane", "control-plane-1", fleet.Ready, true, client.AssignmentChange{Cluster: ptr("")}, fleet.Refused, "etcd counts it", "talos-manager server leave control-plane-1"},
-		{"one that is not well counts too", "control-plane-1", fleet.Unhealthy, true, client.AssignmentChange{Cluster: ptr("")}, fleet.Refused, "etcd counts it", "talos-manager server leave control-plane-1 --lost"},
-		{"one that broke may have joined before", "control-plane-1", fleet.Broken, true, client.AssignmentChange{Cluster: ptr("")}, fleet.Refused, "etcd counts it", "--force"},
-		{"nor does it become a worker", "control-plane-1", fleet.Broken, true, client.AssignmentChange{Role: new(client.Worker)}, fleet.Refused, "etcd counts it", "--force"},
-		{"nor another cluster's", "control-plane-1", fleet.Broken, true, client.AssignmentChange{Cluster: ptr("other")}, fleet.Refused, "etcd counts it", "--force"},
+		{"etcd counts a control plane", "control-plane-1", fleet.Ready, true, client.AssignmentChange{Cluster: ptr("")}, fleet.Refused, "remains an etcd member", "talos-manager server leave control-plane-1"},
+		{"one that is not well counts too", "control-plane-1", fleet.Unhealthy, true, client.AssignmentChange{Cluster: ptr("")}, fleet.Refused, "remains an etcd member", "talos-manager server leave control-plane-1 --lost"},
+		{"one that broke may have joined before", "control-plane-1", fleet.Broken, true, client.AssignmentChange{Cluster: ptr("")}, fleet.Refused, "remains an etcd member", "--force"},
+		{"nor does it become a worker", "control-plane-1", fleet.Broken, true, client.AssignmentChange{Role: new(client.Worker)}, fleet.Refused, "remains an etcd member", "--force"},
+		{"nor another cluster's", "control-plane-1", fleet.Broken, true, client.AssignmentChange{Cluster: ptr("other")}, fleet.Refused, "remains an etcd member", "--force"},
 		{"who knows what they do", "control-plane-1", fleet.Ready, true, client.AssignmentChange{Cluster: ptr(""), Force: true}, "", "kubectl delete node control-plane-1", ""},
-		{"before the bootstrap there is no etcd", "control-plane-1", fleet.Configured, false, client.AssignmentChange{Cluster: ptr("")}, "", "continues to run", ""},
-		{"it was never installed", "control-plane-1", fleet.Known, true, client.AssignmentChange{Cluster: ptr("")}, "", "has no cluster", ""},
+		{"before the bootstrap there is no etcd", "control-plane-1", fleet.Configured, false, client.AssignmentChange{Cluster: ptr("")}, "", "keeps running", ""},
+		{"it was never installed", "control-plane-1", fleet.Known, true, client.AssignmentChange{Cluster: ptr("")}, "", "is unassigned", ""},
 	} {
 		t.Run(tc.why, func(t *testing.T) {
 			l := newLab(t)
@@ -164,7 +164,7 @@ func TestAServerIsRenamedAtItsProviderUnlessANodeHasTheName(t *testing.T) {
 	}
 	l.SetServerState(t, "uno", fleet.Ready)
 	_, err = l.RenameServer(t.Context(), "test", "uno", "eins")
-	assertRefused(t, "a node has the name", err, fleet.Refused, "node of that name", "install it again")
+	assertRefused(t, "a node has the name", err, fleet.Refused, "node with that name", "reinstall it")
 }
 
 func TestAnAssignmentMayBeADraft(t *testing.T) {

@@ -245,7 +245,7 @@ func TestAClusterShowsItsRollOut(t *testing.T) {
 	nodes := append(parseNodes("cp+ w+"), condition.Node{Name: "cp-3", State: fleet.Unhealthy, Condition: condition.Condition{Code: condition.Busy}})
 	rollOut := fleet.Operation{ID: "op", Kind: verb.UpgradeCluster.Kind, State: fleet.Waiting, Done: 3, Total: 5, Unit: "nodes"}
 	got := condition.OfCluster(c, nodes, rollOut).WithCauses(nil, noon)
-	if got.Word != "Upgrading Talos, 3 of 5 nodes" || got.Reason != "Now on cp-3" || got.Level != condition.Working || got.OperationID != "op" {
+	if got.Word != "Upgrading Talos, 3 of 5 nodes" || got.Reason != "In progress on cp-3" || got.Level != condition.Working || got.OperationID != "op" {
 		t.Errorf("got %+v", got)
 	}
 }

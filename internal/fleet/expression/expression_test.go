@@ -20,7 +20,7 @@ func TestAnExpressionIsTrueOfAnObject(t *testing.T) {
 		"quantity(object.spec.memory).isGreaterThan(quantity('1Gi'))": {true, ""}, // one of Kubernetes' own functions
 		"object.?status.phase.orValue('Running') == 'Running'":        {true, ""},
 		"object.status.phase == 'Running'":                            {false, "no such key: phase"},
-		"object.spec.replicas":                                        {false, "not yes or no"},
+		"object.spec.replicas":                                        {false, "not a boolean"},
 		"[1,2,3,4,5,6,7,8,9,10].all(a, [1,2,3,4,5,6,7,8,9,10].all(b, [1,2,3,4,5,6,7,8,9,10].all(c, [1,2,3,4,5,6,7,8,9,10].all(d, [1,2,3,4,5,6,7,8,9,10].all(e, [1,2,3,4,5,6,7,8,9,10].all(f, a+b+c+d+e+f > 0))))))": {false, "cost limit"},
 	} {
 		e, err := expression.Compile(text)
@@ -40,7 +40,7 @@ func TestAnInvalidExpressionIsRejectedWithItsPosition(t *testing.T) {
 	for text, want := range map[string]string{
 		"true &&\n objct.x":      "line 2, column 2: undeclared reference to 'objct'",
 		"object.x ==":            "line 1, column 12: ",
-		"'a'":                    "type string, not yes or no",
+		"'a'":                    "type string, not a boolean",
 		"":                       "line 1, column ",
 		strings.Repeat(" ", 5e3): "5000 characters",
 	} {

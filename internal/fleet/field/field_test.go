@@ -72,7 +72,7 @@ func TestReadForm(t *testing.T) {
 		{why: "values are trimmed", form: "color=+red&mtu=9+&days=Sat,+Sun,", want: change{Color: new("red"), MaxMTU: new(9), Days: &[]string{"Sat", "Sun"}}},
 		{why: "a ticked box wins over its hidden input", form: "quiet=true&quiet=false", want: change{Quiet: new(true)}},
 		{why: "a field without an input is not read", form: "force=true&-=true&=true"},
-		{why: "a number must be one", form: "mtu=many", refusal: `MTU: "many" is no number`},
+		{why: "a number must be one", form: "mtu=many", refusal: `MTU: "many" is not a number`},
 		{why: "a value must be allowed", form: "color=green", refusal: `unknown color "green"`},
 	} {
 		form, err := url.ParseQuery(c.form)

@@ -26,7 +26,7 @@ func TestACNIWithATunnelAndDirectRoutesGetsBoth(t *testing.T) {
 	if want := []string{"udp 4789,51820-51821", "tcp 179,5473"}; !slices.Equal(got, want) || !slices.Equal(p.Pods, f.Pods) {
 		t.Errorf("got %q and the pod networks %v, want %q and %v", got, p.Pods, want, f.Pods)
 	}
-	if notes := strings.Join(p.Notes, " "); strings.Count(notes, "Calico's WireGuard and KubeSpan both want UDP port 51820") != 1 {
+	if notes := strings.Join(p.Notes, " "); strings.Count(notes, "Calico's WireGuard and KubeSpan both use UDP port 51820") != 1 {
 		t.Errorf("the notes are %q", notes)
 	}
 }

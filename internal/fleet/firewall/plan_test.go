@@ -83,7 +83,7 @@ func TestTalosLetsInWhatTheClusterNeedsAndNothingElse(t *testing.T) {
 		{
 			name: "a manager that moves keeps both APIs", settings: fleet.FirewallSettings{Kubernetes: []string{WordNobody}},
 			change:       func(f *Facts) { f.Manager = Manager{Everywhere(), "it moves"} },
-			controlPlane: "tcp 6443,50000 <- all; tcp 2379-2380 <- C; tcp 50001 <- C W; " + kubelet + flannel, note: "Kubernetes API stay open to all",
+			controlPlane: "tcp 6443,50000 <- all; tcp 2379-2380 <- C; tcp 50001 <- C W; " + kubelet + flannel, note: "Kubernetes APIs stay open to all",
 		},
 		{
 			name: "Calico with VXLAN",
@@ -133,8 +133,8 @@ func TestTalosLetsInWhatTheClusterNeedsAndNothingElse(t *testing.T) {
 
 func TestPlansThatWouldNotHoldAreRefused(t *testing.T) {
 	for want, network := range map[string]fleet.ClusterNetwork{
-		"uses IP-in-IP":                    {CNIs: []fleet.CNI{{Name: fleet.Calico, Unsupported: "IP-in-IP"}}},
-		"load balancer hides who connects": {Balancer: true},
+		"uses IP-in-IP":                        {CNIs: []fleet.CNI{{Name: fleet.Calico, Unsupported: "IP-in-IP"}}},
+		"load balancer hides client addresses": {Balancer: true},
 	} {
 		facts := bareFacts()
 		facts.Network = network

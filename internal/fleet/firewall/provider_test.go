@@ -139,13 +139,13 @@ func TestProviderRules(t *testing.T) {
 		{
 			"but not across the NodePorts", fleet.HetznerRobot, plane,
 			on{onCilium, onOwnPorts("web on all", "mail: tcp 25,587 on all")},
-			"the own ports of control planes do not fit into Robot's firewall: of its 10 rules the cluster takes 6 and SSH one, and they need 4", "",
+			"the custom rules for control planes do not fit into the Robot firewall: of its 10 rules, the cluster uses 6 and SSH one, but they need 4", "",
 		},
 		{"its workers have room", fleet.HetznerRobot, worker, on{onCilium, onOwnPorts("web")}, r3 + "tcp 80; tcp 443; tcp 4240-4250; tcp 9962-10250; tcp 50000; udp 8472", ""},
 		{
 			"nine offices are one rule", fleet.HetznerRobot, plane,
 			on{onNineOffices},
-			r3 + "tcp 2379-2380; tcp 6443; tcp 10250; tcp 50000-50001; udp 4789", "tcp 6443, tcp 10250, tcp 50000-50001, udp 4789 to all, and only Talos keeps",
+			r3 + "tcp 2379-2380; tcp 6443; tcp 10250; tcp 50000-50001; udp 4789", "tcp 6443, tcp 10250, tcp 50000-50001, udp 4789 to any source; only Talos restricts",
 		},
 		{
 			"a replica with IPv6 only", fleet.HetznerRobot, worker,
@@ -174,7 +174,7 @@ func TestProviderRules(t *testing.T) {
 			firewall.Situation{Role: fleet.Worker, Phase: firewall.Installing},
 			on{onWorkers(96)},
 			"icmp from everywhere; tcp 50000 from 192.0.2.9, " + planes + "; tcp 10250 from everywhere; udp 4789 from everywhere; tcp 22 from 192.0.2.9",
-			"opens tcp 10250, udp 4789 to all",
+			"opens tcp 10250, udp 4789 to any source",
 		},
 		{"a server that was added by address has no provider", fleet.Manual, worker, nil, "", ""},
 	} {

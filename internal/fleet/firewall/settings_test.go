@@ -47,19 +47,19 @@ func TestShortPortsGetAName(t *testing.T) {
 func TestBadSettingsAreRefusedWithTheCause(t *testing.T) {
 	type settings = fleet.FirewallSettings
 	for want, s := range map[string]settings{
-		"write 10.0.0.9 or 10.0.0.0/24": {Talos: []string{"10.0.0.9/24"}},
-		`"office" is no address`:        {Talos: []string{"office"}},
-		`"0.0.0.0" is no address`:       {Kubernetes: []string{"0.0.0.0"}},
-		`"nobody" is no address`:        {Manager: []string{"nobody"}},
-		"cannot stand beside others":    {Kubernetes: []string{"everywhere", "192.0.2.9"}},
-		"the limit is 100":              {Talos: slices.Repeat([]string{"192.0.2.9"}, 101)},
-		"is not understood":             {Ports: []string{"tunnel: gre 1"}},
-		`"70000" is no port`:            {Ports: []string{"big: tcp 70000"}},
-		`"443-80" is no port`:           {Ports: []string{"back: tcp 443-80"}},
-		"is not a DNS label":            {Ports: []string{"<b>: tcp 80"}},
-		"have the name web":             {Ports: []string{"web", "web: tcp 8080"}},
-		"is longer than":                {Ports: []string{strings.Repeat("a", 1<<20)}},
-		`does not know the CNI "weave"`: {CNI: "weave"},
+		"use 10.0.0.9 or 10.0.0.0/24":      {Talos: []string{"10.0.0.9/24"}},
+		`"office" is not an IP address`:    {Talos: []string{"office"}},
+		`"0.0.0.0" is not an IP address`:   {Kubernetes: []string{"0.0.0.0"}},
+		`"nobody" is not an IP address`:    {Manager: []string{"nobody"}},
+		"cannot be combined":               {Kubernetes: []string{"everywhere", "192.0.2.9"}},
+		"the limit is 100":                 {Talos: slices.Repeat([]string{"192.0.2.9"}, 101)},
+		"invalid custom rule":              {Ports: []string{"tunnel: gre 1"}},
+		`"70000" is not a port`:            {Ports: []string{"big: tcp 70000"}},
+		`"443-80" is not a port`:           {Ports: []string{"back: tcp 443-80"}},
+		"is not a DNS label":               {Ports: []string{"<b>: tcp 80"}},
+		"are named web":                    {Ports: []string{"web", "web: tcp 8080"}},
+		"is longer than":                   {Ports: []string{strings.Repeat("a", 1<<20)}},
+		`does not support the CNI "weave"`: {CNI: "weave"},
 	} {
 		_, err := Normalize(s)
 		if fleet.KindOf(err) != fleet.Invalid || fleet.HintOf(err) == "" || !strings.Contains(err.Error()+fleet.HintOf(err), want) {

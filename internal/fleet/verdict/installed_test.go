@@ -17,7 +17,7 @@ func TestAnInstalledTalosInMaintenanceModeStaysOnItsDisk(t *testing.T) {
 		{why: "nothing is lost, and no disk has to be chosen", more: fleet.Partition{Number: 3, Label: "u-data", FSType: "xfs"}},
 		{why: "an emptied partition", named: "eui.02", more: fleet.Partition{Number: 3, Label: "EPHEMERAL"}},
 		{why: "old data would be used", more: fleet.Partition{Number: 3, Label: "EPHEMERAL", FSType: "xfs"}, asks: "the node starts with its data"},
-		{why: "another disk was named", named: "eui.01", refusal: "is installed on disk eui.02, and would stay there"},
+		{why: "another disk was named", named: "eui.01", refusal: "is installed on disk eui.02, and cannot install itself"},
 	} {
 		f := twoDiskFacts()
 		f.Arrays, f.Disks[1].Partitions = nil, append(boot[:2:2], c.more)

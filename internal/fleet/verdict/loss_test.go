@@ -94,19 +94,19 @@ func TestADiskIsOursOnlyIfItHoldsJustOurInstall(t *testing.T) {
 			d.Talos = &fleet.ExistingTalos{Encrypted: true}
 			f.Arrays = []fleet.Array{{Kind: "luks", Members: []string{"nvme0n1p5"}}}
 		}, ""},
-		{"never installed by us", func(_ *fleet.Facts, _ *fleet.Disk, was *fleet.InstallRecord) { *was = fleet.InstallRecord{} }, "our install did not write it"},
-		{"another disk was", func(_ *fleet.Facts, _ *fleet.Disk, was *fleet.InstallRecord) { was.Disk = "eui.2" }, "our install did not write it"},
-		{"a disk that only calls itself so", func(_ *fleet.Facts, d *fleet.Disk, _ *fleet.InstallRecord) { d.Serial = "Z" }, "our install did not write it"},
-		{"somebody put something else there", func(_ *fleet.Facts, d *fleet.Disk, _ *fleet.InstallRecord) { d.Talos = nil }, "no Talos"},
-		{"a Talos of somebody else", func(_ *fleet.Facts, d *fleet.Disk, _ *fleet.InstallRecord) { d.Talos.Cluster = "stage" }, "of cluster stage"},
-		{"a cluster of the same name", func(_ *fleet.Facts, d *fleet.Disk, _ *fleet.InstallRecord) { d.Talos.ClusterID = "x" }, "another cluster that is called prod"},
+		{"never installed by us", func(_ *fleet.Facts, _ *fleet.Disk, was *fleet.InstallRecord) { *was = fleet.InstallRecord{} }, "the manager did not install it"},
+		{"another disk was", func(_ *fleet.Facts, _ *fleet.Disk, was *fleet.InstallRecord) { was.Disk = "eui.2" }, "the manager did not install it"},
+		{"a disk that only calls itself so", func(_ *fleet.Facts, d *fleet.Disk, _ *fleet.InstallRecord) { d.Serial = "Z" }, "the manager did not install it"},
+		{"somebody put something else there", func(_ *fleet.Facts, d *fleet.Disk, _ *fleet.InstallRecord) { d.Talos = nil }, "no longer contains Talos"},
+		{"a Talos of somebody else", func(_ *fleet.Facts, d *fleet.Disk, _ *fleet.InstallRecord) { d.Talos.Cluster = "stage" }, "belongs to cluster stage"},
+		{"a cluster of the same name", func(_ *fleet.Facts, d *fleet.Disk, _ *fleet.InstallRecord) { d.Talos.ClusterID = "x" }, "another cluster that is also named prod"},
 		{"a worker", func(_ *fleet.Facts, d *fleet.Disk, _ *fleet.InstallRecord) { d.Talos.Cluster = "" }, ""},
 		{"a worker of another cluster", func(_ *fleet.Facts, d *fleet.Disk, _ *fleet.InstallRecord) {
 			d.Talos = &fleet.ExistingTalos{ClusterID: "x"}
-		}, "not certainly prod"},
+		}, "cannot be verified as prod"},
 		{"STATE is damaged", func(_ *fleet.Facts, d *fleet.Disk, _ *fleet.InstallRecord) {
 			d.Talos = &fleet.ExistingTalos{Unreadable: true}
-		}, "cannot be read"},
+		}, "is unreadable"},
 		{"a config that names no cluster", func(_ *fleet.Facts, d *fleet.Disk, _ *fleet.InstallRecord) {
 			d.Talos = &fleet.ExistingTalos{NoClusterName: true}
 		}, "names no cluster"},
@@ -132,7 +132,7 @@ func TestADiskIsOursOnlyIfItHoldsJustOurInstall(t *testing.T) {
 	}
 
 	worker := fleet.Disk{Name: "sda", Talos: &fleet.ExistingTalos{ClusterID: "id"}}
-	if only, reason := HoldsOnlyTalos(fleet.Facts{}, worker, "prod", ""); only || !strings.Contains(reason, "not certainly prod") {
+	if only, reason := HoldsOnlyTalos(fleet.Facts{}, worker, "prod", ""); only || !strings.Contains(reason, "cannot be verified as prod") {
 		t.Errorf("a worker of a cluster whose id nobody knows: %v, %s", only, reason)
 	}
 }

@@ -91,12 +91,12 @@ func TestAuthenticate(t *testing.T) {
 	}{
 		{"nobody", nil, "", "log in first"},
 		{"the password, with any name", withBasicAuth(password), "admin", ""},
-		{"a wrong password", withBasicAuth("wrong"), "", "password is wrong"},
-		{"no password", withBasicAuth(""), "", "password is wrong"},
+		{"a wrong password", withBasicAuth("wrong"), "", "incorrect password"},
+		{"no password", withBasicAuth(""), "", "incorrect password"},
 		{"a token", withBearer(token), "ci", ""},
 		{"a token that was made up", withBearer("tm_" + strings.Repeat("A", 26)), "", "unknown token"},
-		{"something else than a token", withBearer("secret"), "", "begin with tm_"},
-		{"a token whose time is over", withBearer("tm_old"), "", "token " + expired.Name + " has expired: it was good until 2026-05-01 12:00 UTC"},
+		{"something else than a token", withBearer("secret"), "", "start with tm_"},
+		{"a token whose time is over", withBearer("tm_old"), "", "token " + expired.Name + " has expired: it was valid until 2026-05-01 12:00 UTC"},
 		{"a session", func(r *http.Request) { r.AddCookie(session) }, "admin", ""},
 	} {
 		actor, err := l.actorOf(requestFrom("203.0.113.8:1", tc.r))
@@ -285,7 +285,7 @@ func TestATokenExpires(t *testing.T) {
 	}{
 		{"at once", 0, ""},
 		{"another replica's clock is a little late", -time.Minute, ""},
-		{"the clock was set back", -time.Hour, "the manager's clock says 2026-05-01 11:00 UTC"},
+		{"the clock was set back", -time.Hour, "the manager's clock reads 2026-05-01 11:00 UTC"},
 		{"on the last minute", 24*time.Hour - time.Minute, ""},
 		{"a minute later", 24 * time.Hour, "token visitor has expired"},
 	} {
@@ -320,7 +320,7 @@ func TestWrongPasswordsAreEvents(t *testing.T) {
 	l.time = noon.Add(11 * time.Minute)
 	guess("203.0.113.7:1")
 
-	if got := events(); len(got) != 2 || got[1] != "a wrong password came from 203.0.113.7" || !strings.Contains(got[0], "; 57 more since") {
+	if got := events(); len(got) != 2 || got[1] != "incorrect password from 203.0.113.7" || !strings.Contains(got[0], "; 57 more since") {
 		t.Errorf("events of one address: %q", got)
 	}
 	for i := range 5000 {

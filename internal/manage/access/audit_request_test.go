@@ -87,8 +87,8 @@ func TestARequestWithoutAnEventIsAudited(t *testing.T) {
 	for request, want := range map[string]string{
 		"POST prod/disarm-etcd":              "anna 192.0.2.1 disarm-etcd done prod /clusters/prod/{action}",
 		"POST tm_pasted/disarm-etcd?invalid": "anna 192.0.2.1 disarm-etcd failed  /clusters/{ref}/{action}: unprocessable entity",
-		"POST prod/delete-cluster":           "anna 192.0.2.1 delete-cluster refused prod /clusters/prod/{action}: needs the role administrator",
-		"GET prod/get-backup":                "anna 192.0.2.1 get-backup refused prod /clusters/prod/{action}: needs the role reader with secrets",
+		"POST prod/delete-cluster":           "anna 192.0.2.1 delete-cluster refused prod /clusters/prod/{action}: requires the role administrator",
+		"GET prod/get-backup":                "anna 192.0.2.1 get-backup refused prod /clusters/prod/{action}: requires the role reader with secrets",
 		"POST prod/disarm-etcd?preview":      "",
 		"POST prod/lint-cluster":             "",
 		"GET prod/show-cluster":              "",

@@ -108,7 +108,7 @@ func TestTheSecondFactorIsNeededAndEachCodeWorksOnce(t *testing.T) {
 				t.Errorf("with code %s at two replicas, these are in: %q", code, in)
 			}
 		}
-		if events := l.eventTexts(t); !strings.Contains(events, "anna login.recovery-code: used a recovery code; 9 left") || !strings.Contains(events, "a wrong code for anna") {
+		if events := l.eventTexts(t); !strings.Contains(events, "anna login.recovery-code: used a recovery code; 9 left") || !strings.Contains(events, "incorrect code for anna") {
 			t.Error(events)
 		}
 

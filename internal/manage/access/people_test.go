@@ -101,7 +101,7 @@ func TestAChangeOfRolesCountsAtOnceAndIsNotLost(t *testing.T) {
 			t.Errorf("the session is %s", got)
 		}
 		wantKind(t, "a change that has not seen the last one", l.store.SetPersonRoles(t.Context(), stale, stale.Roles), fleet.Conflict)
-		if events := l.eventTexts(t); !strings.Contains(events, "anna is now reader everywhere (before: administrator everywhere)") {
+		if events := l.eventTexts(t); !strings.Contains(events, "anna is now reader globally (before: administrator globally)") {
 			t.Error(events)
 		}
 	})

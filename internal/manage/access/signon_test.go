@@ -184,7 +184,7 @@ func TestWhoIsRemovedAtTheProviderIsOutAfter15Minutes(t *testing.T) {
 
 			l.provider.Remove(t, "1")
 			l.advance(15 * time.Minute)
-			l.want(used, "unauthorized: single sign-on has ended for anna")
+			l.want(used, "unauthorized: the SSO session has ended for anna")
 
 			l.provider.Set("1", "anna", "ops")
 			l.want(l.logIn("anna"), "anna: operator")
@@ -212,7 +212,7 @@ func TestWhileTheProviderIsAwayPeopleStayInForAnHour(t *testing.T) {
 		t.Errorf("the provider was asked %d times with %d events, want it at most once a minute", asked, recorded)
 	}
 	l.advance(time.Second)
-	l.want(anna, "the provider has not confirmed it for an hour: "+l.SignOn.Host()+" does not work: 503")
+	l.want(anna, "the provider has not confirmed it for an hour: "+l.SignOn.Host()+" returned an error: 503")
 	l.want(withBasicAuth(password), "admin: administrator")
 
 	l.provider.Away.Store(false)
@@ -310,7 +310,7 @@ func TestALoginThatCannotBeConfirmedLasts15Minutes(t *testing.T) {
 	l.advance(14 * time.Minute)
 	l.want(anna, "anna: operator")
 	l.advance(time.Minute)
-	l.want(anna, "the provider gives no refresh token")
+	l.want(anna, "the provider issued no refresh token")
 	if all, err := l.Identities(t.Context()); err != nil || !strings.Contains(all[0].Problem, "offline_access") {
 		t.Errorf("administrators see %+v, %v", all, err)
 	}
@@ -356,7 +356,7 @@ func TestWhoWasRemovedHereStaysOutUntilUnblocked(t *testing.T) {
 	}
 
 	_, err = l.tryLogIn("anna")
-	l.wantError(err, fleet.Forbidden, "an administrator has removed anna")
+	l.wantError(err, fleet.Forbidden, "an administrator removed anna")
 	l.must(l.UnblockIdentity(t.Context(), "anna"))
 	l.want(l.logIn("anna"), "anna: operator")
 }
@@ -377,10 +377,10 @@ func TestNobodyMapsMoreThanTheyHaveOrTheLastAdministratorAway(t *testing.T) {
 	l.must(err)
 	l.wantError(l.UnblockIdentity(limited, "carl"), fleet.Forbidden, "with secrets")
 
-	l.wantError(l.DisableFirstAdministrator(t.Context()), fleet.Refused, "nobody could manage")
+	l.wantError(l.DisableFirstAdministrator(t.Context()), fleet.Refused, "you would be locked out")
 	anna := l.logIn("anna")
 	l.must(l.DisableFirstAdministrator(t.Context()))
-	l.wantError(l.RemoveGroup(t.Context(), "ops"), fleet.Refused, "nobody could manage")
+	l.wantError(l.RemoveGroup(t.Context(), "ops"), fleet.Refused, "you would be locked out")
 	l.want(anna, "anna: administrator with secrets")
 }
 
@@ -394,16 +394,16 @@ func TestTheStateOfALoginWorksOnceInItsBrowserForTenMinutes(t *testing.T) {
 	}
 	for _, wrong := range []credentials{nil, otherCookie, changed} {
 		_, err := l.finish(wrong, back)
-		l.wantError(err, fleet.Unauthorized, "another")
+		l.wantError(err, fleet.Unauthorized, "started in")
 	}
-	if n := l.countEvents("login.refused", "single sign-on from 203.0.113.7"); n != 1 {
+	if n := l.countEvents("login.refused", "SSO login from 203.0.113.7"); n != 1 {
 		t.Errorf("%d events for the refusals of one address, want 1", n)
 	}
 
 	_, err := l.finish(cookie, back)
 	l.must(err)
 	_, err = l.finish(cookie, l.provider.LogIn(t, address, "anna")) // a new code for the same state
-	l.wantError(err, fleet.Unauthorized, "used already")
+	l.wantError(err, fleet.Unauthorized, "already used")
 
 	cookie, address = l.begin()
 	l.advance(10 * time.Minute)
@@ -436,7 +436,7 @@ func TestALogoutAtTheProviderEndsSessionsOnceAndChecksTokens(t *testing.T) {
 
 	l.provider.Remove(t, "1")
 	l.must(l.LogoutByProvider(t.Context(), l.provider.LogoutToken(t, "1")))
-	l.want(token, "single sign-on has ended")
+	l.want(token, "the SSO session has ended")
 }
 
 func TestAnAdministratorWhomTheProviderRefusesDoesNotCountAsTheLast(t *testing.T) {
@@ -446,8 +446,8 @@ func TestAnAdministratorWhomTheProviderRefusesDoesNotCountAsTheLast(t *testing.T
 	l.must(err)
 	l.provider.Remove(t, "1")
 	l.advance(15 * time.Minute)
-	l.want(anna, "unauthorized: single sign-on has ended for anna")
-	l.wantError(l.DisableFirstAdministrator(t.Context()), fleet.Refused, "nobody could manage")
+	l.want(anna, "unauthorized: the SSO session has ended for anna")
+	l.wantError(l.DisableFirstAdministrator(t.Context()), fleet.Refused, "you would be locked out")
 }
 
 func TestTheProviderCanRetryAFailedLogout(t *testing.T) {

@@ -111,12 +111,12 @@ func TestATokenHasTheLowerOfItsOwnAndItsOwnersRights(t *testing.T) {
 	limited := l.create(l.inSession("anna"), client.NewToken{Name: "limited", Roles: client.BindRole("operator", false, "staging", "prod")})
 	plain := l.create(l.inSession("anna"), client.NewToken{Name: "plain"})
 	l.wantRights(limited, "anna: operator in prod, staging")
-	l.wantRights(plain, "anna: operator everywhere")
+	l.wantRights(plain, "anna: operator globally")
 
 	l.setRole("anna", rights.Reader)
 	l.wantRights(limited, "anna: reader in prod, staging")
 	l.setRole("anna", rights.Administrator)
-	l.wantRights(plain, "anna: operator everywhere")
+	l.wantRights(plain, "anna: operator globally")
 
 	for _, name := range []string{"prod", "staging"} {
 		c, err := l.store.Cluster(t.Context(), name)
@@ -141,11 +141,11 @@ func TestNobodyGivesATokenMoreThanTheyHave(t *testing.T) {
 	}{
 		{"a higher role", client.BindRole("administrator", false, "staging"), soon, fleet.Forbidden, "token ci is operator in staging"},
 		{"secrets", client.BindRole("reader", true, "staging"), soon, fleet.Forbidden, "reader with secrets"},
-		{"everywhere", client.BindRole("reader", false), soon, fleet.Forbidden, "reader everywhere"},
+		{"everywhere", client.BindRole("reader", false), soon, fleet.Forbidden, "reader globally"},
 		{"a cluster that it cannot see", client.BindRole("reader", false, "prod"), soon, fleet.NotFound, "no cluster"},
 		{"an empty list, which must not mean all", []client.RoleBinding{}, soon, fleet.Invalid, "no role"},
-		{"no end", nil, time.Time{}, fleet.Forbidden, "ci ends at 2026-05-01 13:00 UTC"},
-		{"a later end", nil, noon.Add(2 * time.Hour), fleet.Forbidden, "lasts longer"},
+		{"no end", nil, time.Time{}, fleet.Forbidden, "ci expires at 2026-05-01 13:00 UTC"},
+		{"a later end", nil, noon.Add(2 * time.Hour), fleet.Forbidden, "longer-lived"},
 	} {
 		t.Run(c.why, func(t *testing.T) {
 			_, err := l.CreateToken(l.withToken(secret), client.NewToken{Name: "child", Roles: c.roles, ExpiresAt: c.end})
@@ -156,7 +156,7 @@ func TestNobodyGivesATokenMoreThanTheyHave(t *testing.T) {
 
 	l.time = soon
 	_, err := l.RenewToken(l.withToken(secret), "ci", client.TokenRenewal{})
-	l.wantError(err, fleet.Forbidden, "lasts longer")
+	l.wantError(err, fleet.Forbidden, "longer-lived")
 	l.wantRights(secret, "admin: operator in staging")
 }
 
@@ -167,7 +167,7 @@ func TestATokenWithAllRightsThatEndsCanMakeAPermanentOne(t *testing.T) {
 	l.create(l.withToken(visitor), client.NewToken{Name: "forever"})
 	events, err := l.store.Events(t.Context(), store.EventFilter{Limit: 1})
 	l.check(err)
-	if want := "no end, although visitor ends at 2026-05-01 13:00 UTC"; !strings.HasSuffix(events[0].Text, want) {
+	if want := "never expires, although visitor expires at 2026-05-01 13:00 UTC"; !strings.HasSuffix(events[0].Text, want) {
 		t.Errorf("the event is %q", events[0].Text)
 	}
 	if all, err := l.store.Tokens(t.Context()); err != nil || all[0].OwnerID != "" {
@@ -204,9 +204,9 @@ func TestWhoSeesAndRevokesATokenAndWhoGetsItsSecret(t *testing.T) {
 	_, err := l.RenewToken(l.inSession("anna"), "grafana", client.TokenRenewal{})
 	l.wantError(err, fleet.NotFound, "no token")
 	_, err = l.RenewToken(l.inSession("ben"), "full", client.TokenRenewal{})
-	l.wantError(err, fleet.Forbidden, "administrator with secrets everywhere")
+	l.wantError(err, fleet.Forbidden, "administrator with secrets globally")
 	_, err = l.HandOverToken(l.inSession("ben"), "full", "ben")
-	l.wantError(err, fleet.Forbidden, "administrator with secrets everywhere")
+	l.wantError(err, fleet.Forbidden, "administrator with secrets globally")
 	l.renew(l.inSession("ben"), "grafana", 0)
 	l.check(l.RevokeToken(l.inSession("ben"), "full"))
 	l.check(l.RevokeToken(l.inSession("anna"), "of-anna"))
@@ -235,12 +235,12 @@ func TestARenewalLeavesNoGap(t *testing.T) {
 			l.wantRefused(lost.Token, "unknown token")
 			l.withToken(first)
 			l.time = noon.Add(2 * day)
-			l.wantRefused(first, "token ci was renewed, and this secret was good until 2026-05-03 12:00 UTC")
+			l.wantRefused(first, "token ci was renewed, and this secret expired at 2026-05-03 12:00 UTC")
 
 			fourth := l.renew(ctx, "ci", 0).Token
 			l.wantRefused(third, "unknown token")
 			l.time = noon.Add(12 * day)
-			l.wantRefused(fourth, "token ci has expired: it was good until 2026-05-13 12:00 UTC\nask its owner to renew it: talos-manager token renew ci")
+			l.wantRefused(fourth, "token ci has expired: it was valid until 2026-05-13 12:00 UTC\nask its owner to renew it: talos-manager token renew ci")
 			fifth := l.renew(ctx, "ci", day).Token
 			l.wantRefused(fourth, "unknown token")
 
@@ -258,14 +258,14 @@ func TestATokenThatWasHandedOverOutlastsItsOwner(t *testing.T) {
 	kept := l.create(l.inSession("ben"), client.NewToken{Name: "kept"})
 	other := l.create(l.inSession("ben"), client.NewToken{Name: "other"})
 	_, err := l.HandOverToken(l.inSession("admin"), "kept", "anna")
-	l.wantError(err, fleet.Invalid, "would lose rights that anna lacks")
+	l.wantError(err, fleet.Invalid, "would lose permissions that anna lacks")
 
 	l.setRole("ben", rights.Reader)
 	_, err = l.HandOverToken(l.inSession("admin"), "kept", "anna")
 	l.check(err)
 	_, _, err = l.RemovePerson(l.inSession("admin"), "ben")
 	l.check(err)
-	l.wantRights(kept, "anna: reader everywhere")
+	l.wantRights(kept, "anna: reader globally")
 	l.wantRefused(other, "unknown token")
 }
 
@@ -314,8 +314,8 @@ func TestBadTokensAreRefusedWithoutAQuery(t *testing.T) {
 	l := newTokenLab(t)
 	secret := l.create(l.inSession("anna"), client.NewToken{Name: "ci"})
 	l.check(l.store.Close())
-	l.wantRefused("tm_0"+secret[4:], "checksum is wrong")
-	l.wantRefused(secret[:len(secret)-1], "checksum is wrong")
+	l.wantRefused("tm_0"+secret[4:], "checksum mismatch")
+	l.wantRefused(secret[:len(secret)-1], "checksum mismatch")
 	l.wantRefused(strings.Repeat(secret, 200), "longer than 4 KiB")
 }
 
@@ -352,9 +352,9 @@ func TestALoginOnTheCommandLineStandsForItsPerson(t *testing.T) {
 	l := newTokenLab(t)
 	l.create(l.inSession("anna"), client.NewToken{Name: "from-page"})
 	secret := l.loginCommand("anna")
-	l.wantRights(secret, "anna: operator everywhere")
+	l.wantRights(secret, "anna: operator globally")
 	l.setRole("anna", rights.Administrator)
-	l.wantRights(secret, "anna: administrator everywhere")
+	l.wantRights(secret, "anna: administrator globally")
 	l.setRole("anna", rights.Reader)
 	l.create(l.withToken(secret), client.NewToken{Name: "without-end"})
 	l.check(l.RevokeToken(l.withToken(secret), "from-page"))
@@ -391,8 +391,8 @@ func TestLoginsOnTheCommandLineEndWithSessionsAndOtherTokensStay(t *testing.T) {
 		l.check(c.end(t.Context()))
 		l.wantRefused(login, "unknown token")
 		_, err = l.finishLogin(code, "verifier")
-		l.wantError(err, fleet.Unauthorized, "the code is wrong")
-		l.wantRights(token, c.person+": reader everywhere")
+		l.wantError(err, fleet.Unauthorized, "the code is incorrect")
+		l.wantRights(token, c.person+": reader globally")
 	}
 }
 
@@ -406,9 +406,9 @@ func TestTheCodeOfALoginWorksOnceAndOnlyForItsCommand(t *testing.T) {
 
 	code := confirm()
 	_, err := l.finishLogin(code, "another")
-	l.wantError(err, fleet.Unauthorized, "another command")
+	l.wantError(err, fleet.Unauthorized, "different login link")
 	_, err = l.finishLogin(code, "verifier")
-	l.wantError(err, fleet.Unauthorized, "has been used")
+	l.wantError(err, fleet.Unauthorized, "already used")
 
 	code = confirm()
 	l.time = noon.Add(commandCodeTTL)

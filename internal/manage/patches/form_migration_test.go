@@ -55,7 +55,7 @@ func TestPatchesGetTheNewFormWithTheirCluster(t *testing.T) {
 	}
 
 	_, err := l.UpdatePatch(ctx, "test", onCluster("prod"), "kubelet", func(p *fleet.Patch) { p.Text = document }, patches.SaveOptions{})
-	refused(t, "a patch in the form that is still to come", err, fleet.Invalid, "KubeletConfig", "have the form of Talos v1.13")
+	refused(t, "a patch in the form that is still to come", err, fleet.Invalid, "KubeletConfig", "the config version is v1.13")
 	refused(t, "the same", err, fleet.Invalid, "", "cluster update CLUSTER --config-version")
 
 	form := client.ClusterChange{ConfigForm: ptr("v1.14.1")}
@@ -68,7 +68,7 @@ func TestPatchesGetTheNewFormWithTheirCluster(t *testing.T) {
 	if !strings.Contains(layer.PatchText("kubelet"), "kind: KubeletConfig") || layer.PatchText("other") != sysctl("vm.a", "1") {
 		t.Errorf("the patches are %+v", layer.Patches)
 	}
-	if said := l.LastEvent(t, "cluster.patches.save"); !strings.Contains(said, "ada: role worker of prod, revision") || !strings.Contains(said, "in the form of Talos v1.14.1") {
+	if said := l.LastEvent(t, "cluster.patches.save"); !strings.Contains(said, "ada: role worker of prod, revision") || !strings.Contains(said, "config version v1.14.1") {
 		t.Error(said)
 	}
 	if all, _, err := l.Layer(ctx, workers); err != nil || !strings.Contains(all.PatchText("kubelet"), "kind: KubeletConfig") {
@@ -91,7 +91,7 @@ func TestAPatchHasOneFormForAllItsClusters(t *testing.T) {
 	l.setPatches(t, onConfig("base"), fleet.Patch{Name: "kubelet", Text: "machine: {kubelet: {extraArgs: {v: \"3\"}}}\n"})
 	l.recordUpgrade(t, "prod", "v1.14.1")
 	_, err := l.UpdateCluster(ctx, "test", "prod", client.ClusterChange{ConfigForm: ptr("v1.14.1")})
-	refused(t, "another cluster needs the old form", err, fleet.Refused, `config base, patch "kubelet": cluster stage needs it in the form of Talos v1.13.9`, "config of their own")
+	refused(t, "another cluster needs the old form", err, fleet.Refused, `config base, patch "kubelet": cluster stage requires config version v1.13.9`, "separate config")
 }
 
 func TestTheNewFormSaysWhyAPatchIsNotRewritten(t *testing.T) {
@@ -108,7 +108,7 @@ func TestTheNewFormSaysWhyAPatchIsNotRewritten(t *testing.T) {
 	}
 
 	_, err := l.UpdateCluster(ctx, "test", "prod", form)
-	refused(t, "a field has no new form", err, fleet.Invalid, "line 2: cluster.discovery: discovery through Kubernetes", "patch migrate role/prod/controlplane mine")
+	refused(t, "a field has no new form", err, fleet.Invalid, "line 2: cluster.discovery: Kubernetes-based discovery", "patch migrate role/prod/controlplane mine")
 
 	draft("apiVersion: v1alpha1\nkind: KubeletConfig\nimage: untagged\n")
 	_, err = l.UpdateCluster(ctx, "test", "prod", form)

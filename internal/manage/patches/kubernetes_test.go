@@ -62,12 +62,12 @@ func TestPatchIsCheckedForCurrentAndTargetKubernetes(t *testing.T) {
 	}
 	must(t, save("containerd: a, boot-id-file: b"))
 	_, err := l.UpdateCluster(ctx, "test", "prod", client.ClusterChange{KubernetesVersion: ptr("v1.37.0")})
-	refused(t, "the version lacks the flags", err, fleet.Invalid, "would stop the upgrade to Kubernetes v1.37.0", "leave it out")
+	refused(t, "the version lacks the flags", err, fleet.Invalid, "would block the upgrade to Kubernetes v1.37.0", "remove it")
 
 	// Earlier releases allowed this target version.
 	must(t, l.Store.SetKubernetesVersions(ctx, ok(l.Store.Cluster(ctx, c.ID))(t), "v1.36.3", "v1.37.0", fleet.KubernetesUpgrade{}))
 	must(t, save("containerd: a"))
-	refused(t, "another removed flag", save("containerd: a, container-hints: b"), fleet.Invalid, "argument container-hints of kubelet: Kubernetes v1.37 has removed it", "as a draft")
-	refused(t, "a gate of the wanted version", save("feature-gates: CompositePodGroup=false"), fleet.Invalid, "only comes with Kubernetes v1.37", "add it after the upgrade")
+	refused(t, "another removed flag", save("containerd: a, container-hints: b"), fleet.Invalid, "argument container-hints of kubelet: removed in Kubernetes v1.37", "as a draft")
+	refused(t, "a gate of the wanted version", save("feature-gates: CompositePodGroup=false"), fleet.Invalid, "requires Kubernetes v1.37", "until you upgrade")
 	must(t, save("max-pods: '200'"))
 }

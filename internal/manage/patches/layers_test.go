@@ -110,7 +110,7 @@ func TestPatchesAreAddedChangedMovedSwitchedAndRemoved(t *testing.T) {
 		{"an unknown role", fleet.Patch{Name: "x", Text: "a: 1", Role: "boss"}, "unknown role"},
 		{"an unknown architecture", fleet.Patch{Name: "x", Text: "a: 1", Architecture: "mips"}, "unknown architecture"},
 		{"an unknown provider", fleet.Patch{Name: "x", Text: "a: 1", Provider: "aws"}, "unknown provider"},
-		{"a zero byte", fleet.Patch{Name: "x", Text: "a: \x00"}, "zero byte"},
+		{"a zero byte", fleet.Patch{Name: "x", Text: "a: \x00"}, "NUL byte"},
 		{"not YAML", fleet.Patch{Name: "x", Text: "machine: [\n"}, `patch "x"`},
 		{"nothing that Talos knows, though for servers that nobody has", fleet.Patch{Name: "x", Text: "machine: {nonsense: 1}", Architecture: fleet.ARM64}, "nonsense"},
 	} {
@@ -292,7 +292,7 @@ func TestASaveOnAnOldRevisionIsAConflict(t *testing.T) {
 	first := l.setPatches(t, ref, fleet.Patch{Name: "a", Text: sysctl("vm.a", "1")})
 	second := l.setPatches(t, ref, fleet.Patch{Name: "a", Text: sysctl("vm.a", "2")})
 	_, err := l.RemovePatch(ctx, "test", ref, "a", patches.SaveOptions{Base: first.Revision})
-	refused(t, "on the first", err, fleet.Conflict, "meanwhile", "save again")
+	refused(t, "on the first", err, fleet.Conflict, "concurrently", "save again")
 	ok(l.EditLayer(ctx, "test", ref, patches.SaveOptions{Base: second.Revision}, turnOff(ref, "a")))(t)
 	third, _, _ := l.Layer(ctx, ref)
 	ok(l.RemovePatch(ctx, "test", ref, "a", patches.SaveOptions{Base: third.Revision[:12]}))(t) // abbreviated, as displayed

@@ -37,7 +37,7 @@ func TestARecipeThatIsUsedAgainChangesTextsOnly(t *testing.T) {
 	if again.Text = p.Text; again != p {
 		t.Errorf("used again: %+v, want %+v", again, p)
 	}
-	if !slices.ContainsFunc(notes, func(n string) bool { return strings.Contains(n, "switched off") }) {
+	if !slices.ContainsFunc(notes, func(n string) bool { return strings.Contains(n, "remains disabled") }) {
 		t.Errorf("nobody hears that it is off: %q", notes)
 	}
 

@@ -207,7 +207,7 @@ func TestARecipeIsUsedForALayer(t *testing.T) {
 	c := l.AddCluster(t, "new", "worker-2")
 	ok(l.Assign(ctx, "test", "worker-2", client.AssignmentChange{Config: ptr("base")}))(t)
 	_, err := l.ApplyRecipe(ctx, "test", onConfig("base"), use, patches.SaveOptions{})
-	refused(t, "several versions", err, fleet.Invalid, "new has "+c.TalosVersion+", old has v1.11.6", "for which Talos version")
+	refused(t, "several versions", err, fleet.Invalid, "new has "+c.TalosVersion+", old has v1.11.6", "target Talos version")
 	ok(l.SetLayer(ctx, "test", onServer("worker-1"), fleet.Contents{Patches: []fleet.Patch{{Name: "registry-auth", Text: sysctl("vm.a", "1")}}}, patches.SaveOptions{}))(t)
 	_, err = l.ApplyRecipe(ctx, "test", onServer("worker-1"), use, patches.SaveOptions{})
 	refused(t, "somebody's own patch of that name", err, fleet.Conflict, "registry-auth", "another name")

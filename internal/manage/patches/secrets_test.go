@@ -65,7 +65,7 @@ func TestSecretsOfPatchesAreHiddenInEveryForm(t *testing.T) {
 		if strings.Contains(redacted.Patches[0].Text, "[secret]") {
 			back.Patches[0].Text += "\n# mine\n"
 			_, err = l.SetLayer(ctx, "test", layer, back, patches.SaveOptions{Draft: true, Base: saved.Draft})
-			refused(t, c.why+", changed as shown", err, fleet.Invalid, "taken out", "secret itself")
+			refused(t, c.why+", changed as shown", err, fleet.Invalid, "was redacted", "actual secret")
 		}
 		contents.Draft = saved.Draft
 		d := ok(l.DiffRevisions(ctx, layer, oldestRevision(t, l, layer), patches.RevisionCurrent))(t)
@@ -115,5 +115,5 @@ func TestAnAssignmentKeepsTheSecretsOfAPatchAsShown(t *testing.T) {
 	}
 	text = strings.Replace(text, "username: u", "username: v", 1)
 	_, err = l.Assign(ctx, "test", "worker-1", client.AssignmentChange{Patch: &text})
-	refused(t, "changed as shown", err, fleet.Invalid, "taken out", "secret itself")
+	refused(t, "changed as shown", err, fleet.Invalid, "was redacted", "actual secret")
 }

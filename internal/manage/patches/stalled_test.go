@@ -37,7 +37,7 @@ func TestStalledExtensionServicesAreReported(t *testing.T) {
 	l.setPatches(t, onServer("worker-1"))
 	schematic("driven", "siderolabs/zfs, siderolabs/nvidia-container-toolkit-lts")
 
-	if found := waits(); len(found) != 2 || !strings.Contains(found[0], "modules: [{name: zfs}]") || !strings.Contains(found[1], "module nvidia of the kernel") {
+	if found := waits(); len(found) != 2 || !strings.Contains(found[0], "modules: [{name: zfs}]") || !strings.Contains(found[1], "kernel module nvidia") {
 		t.Errorf("modules that nothing loads: %q", found)
 	}
 	l.setPatches(t, onServer("worker-1"), fleet.Patch{Name: "modules", Text: "machine: {kernel: {modules: [{name: zfs}, {name: nvidia}]}}"})

@@ -26,7 +26,7 @@ func TestEncryptionOfNodesThatRunIsRefused(t *testing.T) {
 	}
 	l.SetServerState(t, "worker-1", fleet.Ready)
 	result := plan(false)
-	refused(t, "plan", result.Refusal, fleet.Invalid, "would break server worker-1: the node runs: STATE is on its disk without encryption", "--next-install")
+	refused(t, "plan", result.Refusal, fleet.Invalid, "would break server worker-1: the node is running: STATE is unencrypted on disk", "--next-install")
 	if len(result.Broken) != 1 || len(result.Groups) != 1 || result.Groups[0].Servers[0].Name != "control-plane-1" {
 		t.Errorf("plan: %+v, broken %+v", describeGroups(result), result.Broken)
 	}
@@ -39,7 +39,7 @@ func TestEncryptionOfNodesThatRunIsRefused(t *testing.T) {
 	ok(l.AddPatch(ctx, "test", onCluster("prod"), p, -1, patches.SaveOptions{NextInstall: true}))(t)
 	ok(l.AddPatch(ctx, "test", onCluster("prod"), fleet.Patch{Name: "more", Text: sysctl("vm.a", "1")}, -1, patches.SaveOptions{}))(t)
 	_, err = l.RemovePatch(ctx, "test", onCluster("prod"), "disks", patches.SaveOptions{})
-	refused(t, "taken away", err, fleet.Invalid, "nothing would say how to open it", "--next-install")
+	refused(t, "taken away", err, fleet.Invalid, "no key would be configured to unlock it", "--next-install")
 }
 
 // The node's actual disks count, not the settings saved for its next install. Those can be reverted until a disk is created with
@@ -73,7 +73,7 @@ func TestEncryptionForTheNextInstallCanBeTakenBack(t *testing.T) {
 		t.Errorf("plan for an encrypted disk: %v, %+v", result.Refusal, result.Broken)
 	}
 	_, err := l.RemovePatch(ctx, "test", onCluster("prod"), "disks", patches.SaveOptions{})
-	refused(t, "the disk is encrypted now", err, fleet.Invalid, "EPHEMERAL is encrypted on its disk", "--next-install")
+	refused(t, "the disk is encrypted now", err, fleet.Invalid, "EPHEMERAL is encrypted on disk", "--next-install")
 
 	ok(l.RemovePatch(ctx, "test", onCluster("prod"), "disks", patches.SaveOptions{NextInstall: true}))(t)
 	ok(l.AddPatch(ctx, "test", onCluster("prod"), disks, -1, patches.SaveOptions{}))(t) // matches the disk
@@ -91,7 +91,7 @@ func TestEncryptionOfAVolumeWithDataIsRefused(t *testing.T) {
 
 	encrypt := func(p *fleet.Patch) { p.Text += "encryption: {provider: luks2, keys: [{slot: 0, nodeID: {}}]}\n" }
 	_, err := l.UpdatePatch(t.Context(), "test", onCluster("prod"), "data", encrypt, patches.SaveOptions{})
-	refused(t, "save", err, fleet.Invalid, "delete it on the node with talosctl wipe disk", "--next-install")
+	refused(t, "save", err, fleet.Invalid, "wipe it with talosctl wipe disk", "--next-install")
 	ok(l.RemovePatch(t.Context(), "test", onCluster("prod"), "data", patches.SaveOptions{}))(t)
 	p := fleet.Patch{Name: "data", Text: data}
 	encrypt(&p)

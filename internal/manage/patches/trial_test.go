@@ -50,12 +50,12 @@ func TestAConfigIsJudgedForTheClustersThatUseIt(t *testing.T) {
 	c := ok(l.SaveConfig(ctx, "test", fleet.Config{Name: "base"}))(t)
 	ref := patches.LayerRef{Scope: fleet.ScopeConfig, Owner: "base"}
 	_, err := l.AddPatch(ctx, "test", ref, old, -1, patches.SaveOptions{})
-	refused(t, "used by nobody", err, fleet.Invalid, "kubelet config is already set", "another form")
+	refused(t, "used by nobody", err, fleet.Invalid, "kubelet config is already set", "equivalent form")
 	if way := fleet.SuggestedFieldOf(err); way != patches.OptionModernise {
 		t.Errorf("the way on is %q", way)
 	}
 	ok(l.CreateCluster(ctx, "test", client.NewCluster{Name: "old", Endpoint: "https://203.0.113.9:6443", Secrets: string(ok(secrets())(t)), TalosVersion: "v1.13.9", Config: c.Name}))(t)
 	ok(l.AddPatch(ctx, "test", ref, old, -1, patches.SaveOptions{}))(t)
 	_, err = l.AddPatch(ctx, "test", ref, fleet.Patch{Name: "new", Text: "apiVersion: v1alpha1\nkind: SysctlConfig\nparams: {a: b}\n"}, -1, patches.SaveOptions{})
-	refused(t, "newer than the cluster", err, fleet.Invalid, "known since Talos v1.14", "another form")
+	refused(t, "newer than the cluster", err, fleet.Invalid, "requires Talos v1.14", "equivalent form")
 }

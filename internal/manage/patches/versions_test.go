@@ -47,7 +47,7 @@ func TestEachConfigIsForTheTalosOfItsNode(t *testing.T) {
 	}
 	before := ok(l.Store.Cluster(ctx, "prod"))(t)
 	_, err = l.UpdateCluster(ctx, "test", "prod", client.ClusterChange{ConfigForm: ptr("v1.14.1")})
-	refused(t, "a node does not know that form", err, fleet.Invalid, "Talos v1.13.9 cannot read machine configs in the form of v1.14.1", "upgrade all nodes")
+	refused(t, "a node does not know that form", err, fleet.Invalid, "Talos v1.13.9 does not support config version v1.14.1", "upgrade all nodes")
 	if version := ok(l.LayerVersion(ctx, onRole("prod", fleet.Worker)))(t); version != "v1.13.9" {
 		t.Errorf("patches are written for %s", version)
 	}

@@ -47,7 +47,7 @@ func TestDestroyDropsUnfilledOrders(t *testing.T) {
 		s.Sim.Cloud.SetStock("cpx32", hetzner.SecretlySoldOut)
 		order := s.buy(controlPlanes(1)).Operation
 		s.WantFailure(t, order.ID, "sold out", "")
-		s.WantLog(t, s.destroy(`{"yes": true}`), "unfilled orders are dropped: prod-control-plane-1")
+		s.WantLog(t, s.destroy(`{"yes": true}`), "unfilled orders are cancelled: prod-control-plane-1")
 
 		s.Sim.Cloud.SetStock("cpx32", hetzner.InStock)
 		s.pass(30 * time.Minute)
@@ -173,7 +173,7 @@ func TestAClusterWithABalancerAndAPoolUnderRepairIsCreatedAgain(t *testing.T) {
 		pool.passUntil("auto-repair", func() bool { return len(pool.operationsOf(verb.ReplaceWorker.Kind)) > 0 })
 
 		op := l.WaitSuccess(t, l.Start(t, verb.DestroyCluster, "prod", `{"yes": true}`).ID)
-		l.WantLog(t, op, "load balancer api (lb11) stays")
+		l.WantLog(t, op, "load balancer api (lb11) remains")
 		if firewalls, err := l.api.Firewall.All(ctx); len(firewalls) > 0 || err != nil {
 			t.Errorf("firewalls: %+v, %v", firewalls, err)
 		}

@@ -62,11 +62,11 @@ func TestDecide(t *testing.T) {
 			f.detached = []manage.DetachedMember{{Name: "d", DetachedMember: fleet.DetachedMember{Replaced: true}}}
 		}, "watch person", "still billed"},
 		{"destroyed by hand", well, func(f *groupFacts) { f.orders[0].State = fleet.OrderLeaving }, "", "once a is deleted"},
-		{"cancelled order", grown, func(f *groupFacts) { f.orders = append(f.orders, closed(fleet.OrderDropped, ago(1))) }, "person", "given up"},
+		{"cancelled order", grown, func(f *groupFacts) { f.orders = append(f.orders, closed(fleet.OrderDropped, ago(1))) }, "person", "was cancelled"},
 		{"cancelled before the last yes", grown, func(f *groupFacts) { f.orders = append(f.orders, closed(fleet.OrderDropped, ago(601))) }, "order 2", ""},
 		{"servers vanish", grown, func(f *groupFacts) {
 			f.orders = append(f.orders, closed(fleet.OrderGone, ago(30)), closed(fleet.OrderGone, ago(20)), closed(fleet.OrderGone, ago(10)))
-		}, "", "do not last"},
+		}, "", "keep failing"},
 		{"pause", grown, func(f *groupFacts) { f.group.Hold = fleet.GroupHold{Reason: "no answer", RetryAt: ago(-1)} }, "", "no answer"},
 
 		{"dead", dead, well, "watch replace a", ""},
@@ -78,7 +78,7 @@ func TestDecide(t *testing.T) {
 		{"Talos answers", dead, func(f *groupFacts) { f.members[0].isSilent = false }, "", ""},
 		{"a foreign certificate", dead, func(f *groupFacts) { f.members[0].presentsCertificate = true }, "person", "TLS certificate"},
 		{"its own certificate", dead, func(f *groupFacts) { f.members[0].presentsCertificate, f.members[0].isSilent = true, false }, "person", "TLS certificate"},
-		{"cut off", dead, func(f *groupFacts) { f.seesCluster = false }, "", "control planes"},
+		{"cut off", dead, func(f *groupFacts) { f.seesCluster = false }, "", "a control plane is unhealthy"},
 		{"no Cloud API", dead, func(f *groupFacts) { f.members[0].isOn = false }, "", "Hetzner"},
 		{"drained", dead, func(f *groupFacts) { f.members[0].heldBy = "is cordoned" }, "", "cordoned"},
 		{"roll-out", dead, func(f *groupFacts) { f.isBusy = true }, "", "operation"},
@@ -91,14 +91,14 @@ func TestDecide(t *testing.T) {
 		}, "person", "has stopped"},
 
 		{"deleted in the console", dead, func(f *groupFacts) { f.members[0].isDeleted = true }, "discard a", ""},
-		{"deleted, but it runs", grown, func(f *groupFacts) { f.members[0].isDeleted = true }, "", "may run"},
+		{"deleted, but it runs", grown, func(f *groupFacts) { f.members[0].isDeleted = true }, "", "may still be running"},
 
 		{"failed", failed, well, "discard a", ""},
 		{"just failed", failed, func(f *groupFacts) { f.members[0].Order.StoppedAt = ago(1) }, "", "has not joined"},
 		{"failed, but a node", failed, func(f *groupFacts) {
 			f.addReport(health.ClusterReport{Kubernetes: health.KubernetesReport{Nodes: []health.KubeNode{{Name: "a"}}}})
 		}, "person", "its node is in the cluster"},
-		{"failed, and cut off", failed, func(f *groupFacts) { f.cluster.BootstrappedAt, f.seesCluster = ago(600), false }, "", "out of reach"},
+		{"failed, and cut off", failed, func(f *groupFacts) { f.cluster.BootstrappedAt, f.seesCluster = ago(600), false }, "", "unreachable"},
 		{"failed, never", failed, func(f *groupFacts) { f.group.ReplaceAfter = 0 }, "person", "has not joined"},
 		{"failed again", failed, func(f *groupFacts) { f.group.FailedAt, f.group.Count = ago(60), 5 }, "person", "two new servers"},
 		{"failed after a success", failed, func(f *groupFacts) { f.group.FailedAt = ago(550) }, "discard a", ""},

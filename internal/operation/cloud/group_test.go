@@ -38,7 +38,7 @@ func TestAGroupOrdersOnlyWhatWasAgreedAndAllowed(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		ctx, l := t.Context(), newGroupLab(t)
 		l.StartEngine(t, workflow.Options{})
-		for monthly, want := range map[string]string{"": "no yes to that sum", "179.94": "the yes is to 179.94"} {
+		for monthly, want := range map[string]string{"": "does not confirm that cost", "179.94": "the confirmed cost is 179.94"} {
 			change := groupOf(5)
 			change.Monthly = monthly
 			_, err := l.Manager.SetWorkerGroup(ctx, "ada", "prod", "", change)
@@ -59,12 +59,12 @@ func TestAGroupOrdersOnlyWhatWasAgreedAndAllowed(t *testing.T) {
 		l.wantLedger("1 2 3 4 5")
 
 		_, err := l.Manager.SetWorkerGroup(ctx, "ada", "prod", "", client.WorkerGroupChange{Count: new(3), GroupConsent: client.GroupConsent{Remove: []string{"prod-worker-1"}}})
-		operationtest.WantError(t, "two less, with one name", err, "does not name all", "prod-worker-")
+		operationtest.WantError(t, "two less, with one name", err, "does not list all", "prod-worker-")
 
 		limited := rights.WithCaller(ctx, &rights.Caller{Rights: rights.Set{{Level: rights.Level{Role: rights.Administrator}, ClusterID: l.ClusterRecord(t).ID}}})
 		l.must(l.Manager.PreviewWorkerGroup(limited, "prod", "", client.WorkerGroupChange{Count: new(4)}))
 		_, err = l.Manager.SetWorkerGroup(limited, "ben", "prod", "", client.WorkerGroupChange{Count: new(6), GroupConsent: client.GroupConsent{Monthly: "999"}})
-		operationtest.WantError(t, "more, by the cluster's administrator", err, "needs the role", "")
+		operationtest.WantError(t, "more, by the cluster's administrator", err, "requires the role", "")
 
 		// A member is taken away, and its successor would cost more.
 		l.Sim.Cloud.SetPrice("cpx32", 4000)
@@ -74,10 +74,10 @@ func TestAGroupOrdersOnlyWhatWasAgreedAndAllowed(t *testing.T) {
 		l.pass(10 * time.Minute)
 		l.wantHold("prod-worker-1 left the pool but is still billed")
 		_, err = l.Manager.SetWorkerGroup(limited, "ben", "prod", "", client.WorkerGroupChange{Count: new(5), GroupConsent: client.GroupConsent{Monthly: "999"}})
-		operationtest.WantError(t, "a successor, by the cluster's administrator", err, "needs the role", "")
+		operationtest.WantError(t, "a successor, by the cluster's administrator", err, "requires the role", "")
 		l.WaitSuccess(t, l.Start(t, verb.Destroy, "prod-worker-1", `{"yes":true}`).ID)
 		l.pass(4 * time.Minute)
-		l.wantHold("more than was agreed")
+		l.wantHold("exceeds the confirmed price")
 
 		// A server of this manager has no order, as after the restore of an older database.
 		manager, err := l.Store.ManagerID(ctx)
@@ -85,7 +85,7 @@ func TestAGroupOrdersOnlyWhatWasAgreedAndAllowed(t *testing.T) {
 		younger := l.Sim.Cloud.OrderServer(operationtest.CloudToken, "younger", map[string]string{provider.ManagerLabel: manager, provider.OrderLabel: "lost"})
 		l.set(client.WorkerGroupChange{Count: new(5)})
 		l.pass(10 * time.Minute)
-		l.wantHold("does not know: younger")
+		l.wantHold("has no record of: younger")
 		l.wantLedger("-1 2 3 4 5")
 
 		l.Sim.Cloud.SetLabels(younger, nil)
@@ -237,7 +237,7 @@ func TestADeadWorkerIsReplacedOnlyIfAllElseIsWell(t *testing.T) {
 		}
 		l.must(nil, l.Ops.Approve(ctx, "ada", op.ID, "prod-worker-1"))
 		l.settle("2 of 2")
-		l.WantLog(t, l.WaitSuccess(t, op.ID), "it is reset once", "the reset has not helped")
+		l.WantLog(t, l.WaitSuccess(t, op.ID), "resetting it once", "the reset did not help")
 		l.wantLedger("-1 2")
 
 		l.hang("old", false)
@@ -254,7 +254,7 @@ func TestADeadWorkerIsReplacedOnlyIfAllElseIsWell(t *testing.T) {
 		// With approvals, nobody deletes alone: neither a person nor the manager.
 		l.must(nil, l.Store.Edit(ctx, "require approval", nil, func(e *store.Edit) error { return e.RequireApproval(ctx, op.ClusterID, true) }))
 		_, err = l.Manager.SetWorkerGroup(ctx, "ada", "prod", "", client.WorkerGroupChange{GroupConsent: client.GroupConsent{Remove: []string{"old"}}})
-		operationtest.WantError(t, "one less", err, "second person", "")
+		operationtest.WantError(t, "one less", err, "approval", "")
 		l.hang("prod-worker-3", true)
 		l.must(nil, l.Ops.Approve(ctx, "ada", l.waitForQuestion().ID, "keep"))
 		l.pass(4 * time.Minute)

@@ -127,7 +127,7 @@ func TestANewClusterComesUpInItsNetworkBehindItsBalancer(t *testing.T) {
 		l.Sim.Cloud.AddLoadBalancer(operationtest.CloudToken, "web", 0, 443)
 		for name, want := range map[string][2]string{
 			"apo": {`no load balancer "apo"`, "have api, web"},
-			"web": {"web has no service for port 6443", "give it a TCP service"},
+			"web": {"web has no service for port 6443", "add a TCP service"},
 		} {
 			_, err := l.Manager.CreateCluster(ctx, "test", client.NewCluster{Name: "prod", LoadBalancer: name})
 			operationtest.WantError(t, name, err, want[0], want[1])
@@ -156,7 +156,7 @@ func TestANewClusterComesUpInItsNetworkBehindItsBalancer(t *testing.T) {
 		l.must(nil, err)
 		record.Settings.Kubernetes = []string{"192.0.2.0/24"}
 		_, err = l.Firewalls.PlanFor(ctx, c, record)
-		operationtest.WantError(t, "a limited API", err, "load balancer api hides who connects", "--kubernetes-version everywhere")
+		operationtest.WantError(t, "a limited API", err, "load balancer api hides client addresses", "--kubernetes-cidr everywhere")
 	})
 }
 
@@ -184,7 +184,7 @@ func TestTargetsFollowTheControlPlanes(t *testing.T) {
 		all := dedicated + " control-plane-2 control-plane-3/private role=ingress"
 		l.wantTargets(all)
 		c := l.ClusterRecord(t)
-		if got := c.BalancerSummary(); got != "control-plane-1, control-plane-2, control-plane-3; left alone: label role=ingress" {
+		if got := c.BalancerSummary(); got != "control-plane-1, control-plane-2, control-plane-3; unmanaged: label role=ingress" {
 			t.Errorf("summary: %s", got)
 		}
 		l.keepAfter(time.Minute)
@@ -218,7 +218,7 @@ func TestTargetsFollowTheControlPlanes(t *testing.T) {
 		l.must(deletion, deleteErr)
 		l.keepAfter(5 * time.Minute)
 		causes := condition.Causes(condition.Snapshot{Now: l.Now(), Clusters: []fleet.Cluster{l.ClusterRecord(t)}})
-		if len(causes) != 1 || causes[0].Fact != "Load balancer api has been gone" {
+		if len(causes) != 1 || causes[0].Fact != "Load balancer api has been missing" {
 			t.Errorf("causes: %+v", causes)
 		}
 		l.balancer.ID, _ = l.Sim.Cloud.AddLoadBalancer(operationtest.CloudToken, "api", 0, 6443)

@@ -99,10 +99,10 @@ func TestABadRequestOrdersNothing(t *testing.T) {
 			change     func(*client.NewServers)
 			text, hint string
 		}{
-			{func(n *client.NewServers) { n.Agreed = client.Price{} }, "107.97 EUR net (128.48 gross) a month", "quote"},
-			{func(n *client.NewServers) { n.Agreed.Net = "107.96" }, "agrees to 107.96 EUR", "nothing was ordered"},
-			{func(n *client.NewServers) { n.Agreed.Currency = "USD" }, "agrees to 107.97 USD", ""},
-			{func(n *client.NewServers) { n.Type = "cpx33" }, `no server type "cpx33"`, "cpx32"},
+			{func(n *client.NewServers) { n.Agreed = client.Price{} }, "107.97 EUR net (128.48 gross) per month", "quote"},
+			{func(n *client.NewServers) { n.Agreed.Net = "107.96" }, "confirms 107.96 EUR", "nothing was ordered"},
+			{func(n *client.NewServers) { n.Agreed.Currency = "USD" }, "confirms 107.97 USD", ""},
+			{func(n *client.NewServers) { n.Type = "cpx33" }, `unknown Hetzner server type "cpx33"`, "cpx32"},
 			{func(n *client.NewServers) { n.Locations = []string{"fsn"} }, `not sold in "fsn"`, "did you mean fsn1?"},
 			{func(n *client.NewServers) { n.Locations = nil }, "no location", "sold in fsn1"},
 			{func(n *client.NewServers) { n.Workers = 101 }, "1 to 100 servers", ""},
@@ -193,7 +193,7 @@ func TestTheNextLocationIsTriedUnlessItCostsMore(t *testing.T) {
 		s.WaitSuccess(t, s.buy(workersIn(1, "fsn1", "nbg1", "hel1")).Operation.ID)
 
 		s.Sim.Cloud.SetPrice("cpx32", 3550, "hel1")
-		s.WantFailure(t, s.buy(workersIn(1, "fsn1", "hel1")).Operation.ID, "sold out in fsn1, cpx32 costs 36.00 EUR net in hel1, more than the 35.99 agreed", "until you choose")
+		s.WantFailure(t, s.buy(workersIn(1, "fsn1", "hel1")).Operation.ID, "sold out in fsn1, cpx32 costs 36.00 EUR net in hel1, more than the confirmed 35.99", "until you choose")
 		s.pass(time.Hour)
 		if tries := len(s.orders()[1].Refusals); tries != 1 {
 			t.Errorf("%d tries in the first hour", tries)
@@ -221,7 +221,7 @@ func TestAStrangersServerWithTheNameIsLeftAlone(t *testing.T) {
 			inShop(t, func(t *testing.T, s *shop) {
 				s.Sim.Cloud.OrderServer(operationtest.CloudToken, "prod-worker-1", labels)
 				op := s.WaitSuccess(t, s.buy(workersIn(2, "fsn1")).Operation.ID)
-				s.WantLog(t, op, "the name prod-worker-1 belongs to server")
+				s.WantLog(t, op, "the name prod-worker-1 is taken by server")
 				s.wantOrders("prod-worker-3 joined fsn1", "prod-worker-2 joined fsn1")
 			})
 		})
@@ -266,7 +266,7 @@ func TestAFailedCreationStopsOnlyItsOrderAndIsNotForgotten(t *testing.T) {
 	inShop(t, func(t *testing.T, s *shop) {
 		s.Sim.Cloud.SetFaults(func(f *hetzner.CloudFaults) { f.CreationFails = 1 })
 		op := s.buy(workersIn(2, "fsn1")).Operation
-		s.WantFailure(t, op.ID, "1 of 2 servers have joined. prod-worker-1: hcloud: the creation", "cost money")
+		s.WantFailure(t, op.ID, "1 of 2 servers have joined. prod-worker-1: hcloud: creating server", "billed")
 		s.pass(30 * time.Minute)
 		s.wantOrders("prod-worker-1 created fsn1", "prod-worker-2 joined fsn1")
 		s.Retry(t, op.ID)
@@ -279,10 +279,10 @@ func TestAFailedCreationStopsOnlyItsOrderAndIsNotForgotten(t *testing.T) {
 		}
 		_, err := s.Manager.Assign(t.Context(), "test", "cp", client.AssignmentChange{Cluster: new("")})
 		s.check(err)
-		operationtest.WantError(t, "cluster", s.Manager.DeleteCluster(t.Context(), "test", "prod"), "prod-worker-1", "--drop")
+		operationtest.WantError(t, "cluster", s.Manager.DeleteCluster(t.Context(), "test", "prod"), "prod-worker-1", "order cancel")
 		operationtest.WantError(t, "account", s.Store.Edit(t.Context(), "remove", nil, func(e *store.Edit) error {
 			return e.RemoveAccount(t.Context(), s.orders()[0].AccountID)
-		}), "account cloud has orders", "--drop")
+		}), "account cloud has Cloud server orders", "order cancel")
 		for _, order := range s.orders() {
 			_, err := s.Cloud.DropOrder(t.Context(), "test", order.Name)
 			s.check(err)
@@ -316,7 +316,7 @@ func TestNoWorkerIsBoughtBeforeANewClusterHasAControlPlane(t *testing.T) {
 	inShop(t, func(t *testing.T, s *shop) {
 		s.Sim.Cloud.SetStock("cpx22", hetzner.SoldOut)
 		op := s.buy(client.NewServers{NewCluster: &client.NewCluster{Name: "new"}, ControlPlanes: 1, ControlPlaneType: "cpx22", Workers: 1, Type: "cpx32", Locations: []string{"fsn1"}}).Operation
-		s.WantFailure(t, op.ID, "new-worker-1: cluster new has no control plane", "talos-manager down new")
+		s.WantFailure(t, op.ID, "new-worker-1: cannot order workers: cluster new has no control plane", "talos-manager down new")
 		s.wantOrders("new-control-plane-1 wanted", "new-worker-1 wanted")
 		worker, err := s.Manager.Assign(t.Context(), "test", "cp", client.AssignmentChange{Cluster: new("new"), Role: new(client.Worker)})
 		s.check(err)

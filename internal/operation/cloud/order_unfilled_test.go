@@ -22,7 +22,7 @@ func TestAFailedOrderBuysNothingLaterAndANewRequestReplacesIt(t *testing.T) {
 		s.wantOrders("prod-worker-1 wanted", "prod-worker-2 wanted")
 
 		q := managetest.OK(s.Cloud.Quote(t.Context(), workersIn(1, "nbg1")))(t)
-		if len(q.Replaces) != 2 || q.Servers[0].Name != "prod-worker-1" || !strings.Contains(q.Limits, "1 server, 4 shared cores, 1 IPv4") {
+		if len(q.Replaces) != 2 || q.Servers[0].Name != "prod-worker-1" || !strings.Contains(q.Limits, "1 server, 4 shared vCPUs, 1 IPv4") {
 			t.Errorf("quote: %+v", q)
 		}
 		s.WaitSuccess(t, s.buy(workersIn(1, "nbg1")).Operation.ID)
@@ -35,7 +35,7 @@ func TestAFailedOrderBuysNothingLaterAndANewRequestReplacesIt(t *testing.T) {
 func TestAnOrderIsNotSentAfterADay(t *testing.T) {
 	inShop(t, func(t *testing.T, s *shop) {
 		s.ClockOffset.Add(int64(s.Ops.Paced(25 * time.Hour))) // the store's clock dates the order
-		s.WantFailure(t, s.buy(workersIn(1, "fsn1")).Operation.ID, "has expired", "")
+		s.WantFailure(t, s.buy(workersIn(1, "fsn1")).Operation.ID, "expired", "")
 		s.pass(2 * time.Minute)
 		s.wantOrders("prod-worker-1 dropped")
 	})

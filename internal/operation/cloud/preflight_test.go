@@ -58,17 +58,17 @@ func (s *shop) refusalsOf(documents ...string) (text string) {
 func TestNoPathBuysAServerThatCannotJoin(t *testing.T) {
 	for want, spoil := range map[string]func(*testing.T, *shop){
 		"${private_ip} has no value":  func(t *testing.T, s *shop) { s.SetPatch(t, "p", needsPrivateIP) },
-		"EPHEMERAL cannot be made":    func(t *testing.T, s *shop) { s.SetPatch(t, "p", needs60GB) },
-		"subnets of pods or services": func(_ *testing.T, s *shop) { s.joinNetwork("10.100.1.0/24") },
+		"EPHEMERAL cannot be created": func(t *testing.T, s *shop) { s.SetPatch(t, "p", needs60GB) },
+		"pod or service subnets":      func(_ *testing.T, s *shop) { s.joinNetwork("10.100.1.0/24") },
 		"no files for arm64": func(t *testing.T, s *shop) {
 			e := managetest.AddExtension(t, s.Manager, "hello", "1.0.0", func(dir string) { s.check(os.RemoveAll(filepath.Join(dir, "rootfs-arm64"))) })
 			s.check(s.Store.SetExtension(t.Context(), fleet.ScopeCluster, s.ClusterRecord(t).ID, e.Digest))
 		},
-		"an image of Talos v1.13.9": func(_ *testing.T, s *shop) {
+		"a Talos v1.13.9 image": func(_ *testing.T, s *shop) {
 			s.Ops.Images = map[fleet.Architecture]string{fleet.ARM64: s.Sim.FactoryURL() + "/v1.13.9/metal-arm64.raw.zst"}
 		},
 		"create a schematic": func(_ *testing.T, s *shop) { s.Sim.Factory.SetFaults(func(f *factory.Faults) { f.Outage = 1000 }) },
-		"look for image": func(_ *testing.T, s *shop) {
+		"look up image": func(_ *testing.T, s *shop) {
 			s.Sim.Factory.SetFaults(func(f *factory.Faults) { f.ImageMissing = 1000 })
 		},
 		"has no control plane": func(t *testing.T, s *shop) {
@@ -103,7 +103,7 @@ func TestNoPathBuysAServerThatCannotJoin(t *testing.T) {
 func TestAPoolInFilesIsCheckedAgainstTheirRecords(t *testing.T) {
 	inShop(t, func(t *testing.T, s *shop) {
 		cluster := "{kind: Cluster, name: prod, endpoint: 'https://192.0.2.1:6443', patches: [{name: p, patch: '" + needs60GB + "'}]}"
-		if got := s.refusalsOf(cluster, poolDocument); !strings.Contains(got, "EPHEMERAL cannot be made") {
+		if got := s.refusalsOf(cluster, poolDocument); !strings.Contains(got, "EPHEMERAL cannot be created") {
 			t.Errorf("with a new patch: %q", got)
 		}
 		managetest.OK(s.Manager.Assign(t.Context(), "test", "cp", client.AssignmentChange{Cluster: new("")}))(t)

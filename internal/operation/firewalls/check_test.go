@@ -185,8 +185,8 @@ func TestACheckComparesMeasurementsWithTheRules(t *testing.T) {
 		l.leaks = l.Server(t, "control-plane-2").IPv4 + ":2379"
 		l.Machine(t, "worker-2").CutPower()
 		l.Sim.World.Net.SetPathMTU(l.Machine(t, "control-plane-1"), l.Machine(t, "worker-1"), 1300)
-		l.want("fault: control-plane-2: the manager gets through to tcp 2379, which the rules close", "fault: worker-2: no answer at any port",
-			"fault: a connection opens from control-plane-1 to worker-1 (public), but large packets get no answer",
+		l.want("fault: control-plane-2: the manager can reach tcp 2379, which the rules close", "fault: worker-2: no response on any port",
+			"fault: a connection opens from control-plane-1 to worker-1 (public), but large packets get no response",
 			"control-plane-1 to worker-1, public: yes measured, 0 0, lost", "all control planes to worker-2, public: no measured")
 
 		var listed []fleet.Server // the provider gives worker-2's address to its next customer
@@ -252,7 +252,7 @@ func TestACheckBlamesNoFirewallOrMTUForOtherFailures(t *testing.T) {
 		l.want(passes)
 
 		l.slow = l.Server(t, "control-plane-1").IPv4 + ":50000"
-		l.want("fault: no answer in time from control-plane-1 to worker-1")
+		l.want("fault: timeout from control-plane-1 to worker-1")
 		l.slow = ""
 
 		l.WaitSuccess(t, l.Start(t, verb.RotateCA, "prod", `{"yes": true}`).ID)

@@ -36,7 +36,7 @@ func TestAManagerAtANewAddress(t *testing.T) {
 		l.moveManager("192.0.2.20")
 		l.WaitSuccess(t, nameManager("192.0.2.20")) // its old address no longer counts
 
-		const cause = "do not admit 192.0.2.30"
+		const cause = "do not allow the manager's new address 192.0.2.30"
 		l.moveManager("192.0.2.30")
 		l.must(nil, l.Firewalls.MeasureManager(ctx, l.ClusterRecord(t)))
 		for range 5 {
@@ -45,22 +45,22 @@ func TestAManagerAtANewAddress(t *testing.T) {
 		}
 		wantLockout := func() {
 			t.Helper()
-			l.want("fault: the firewall rules on the nodes "+cause, "Get back in", "tcp 50000: no answer, manager closed")
+			l.want("fault: the firewall rules on the nodes "+cause, "Recover from a lockout", "tcp 50000: no answer, manager closed")
 			r, err := l.Firewalls.Report(ctx, "prod", nil)
 			if err != nil || r.Problem == nil || !strings.Contains(r.Problem.Text, cause) || !strings.HasPrefix(r.Services[1].From, "192.0.2.20") {
 				t.Errorf("the report is %+v, %v", r, err)
 			}
-			if causes, err := manage.LoadCauses(ctx, l.Store, ""); !strings.Contains(fmt.Sprint(causes), "does not let in 192.0.2.30") {
+			if causes, err := manage.LoadCauses(ctx, l.Store, ""); !strings.Contains(fmt.Sprint(causes), "does not allow 192.0.2.30") {
 				t.Errorf("the causes are %v, %v", causes, err)
 			}
 		}
 		wantLockout()
 		_, err := l.TryStart(t, verb.Install.Kind, "worker-1", "{}")
-		operationtest.WantError(t, "an install", err, "would shut itself out", "--manager-cidr measured")
+		operationtest.WantError(t, "an install", err, "would lock itself out", "--manager-cidr measured")
 		_, err = l.Ops.FetchKubeconfig(ctx, "prod")
 		operationtest.WantError(t, "a kubeconfig", err, "no control plane", "--login")
 
-		l.WantFailure(t, nameManager(), cause, "Get back in")
+		l.WantFailure(t, nameManager(), cause, "Recover from a lockout")
 		wantLockout()
 
 		l.moveManager("192.0.2.20")
@@ -118,7 +118,7 @@ func TestCopiedRulesLockNoManagerOut(t *testing.T) {
 			successor.Assignment.ClusterID = c.ID
 			config := render(successor)
 			hasCopies := strings.Contains(config, "kind: Network") || strings.Contains(config, "eui.0123")
-			if err != nil || hasCopies || record.Settings.On != (endpoint != "") || !strings.Contains(fmt.Sprint(report), "firewall "+name+" on") {
+			if err != nil || hasCopies || record.Settings.On != (endpoint != "") || !strings.Contains(fmt.Sprint(report), "firewall enable "+name) {
 				t.Errorf("%s has %+v and %q, %v", name, record.Settings, report, err)
 			}
 		}

@@ -78,12 +78,12 @@ func TestOtherOperationsMeetTheFirewall(t *testing.T) {
 			t.Error("the end of the kubelet's certificate is not known")
 		}
 		_, err := l.ClusterOps.SetEndpoint(t.Context(), "test", "prod", cluster.EndpointOptions{Endpoint: "https://203.0.113.250:6443"})
-		operationtest.WantError(t, "a load balancer", err, "a load balancer hides who connects", "--kubernetes-cidr everywhere")
+		operationtest.WantError(t, "a load balancer", err, "a load balancer hides client addresses", "--kubernetes-cidr everywhere")
 
 		l.must(l.Ops.RecordTrial(t.Context(), l.ServerID(t, "worker-1"), operation.Trial{Until: l.Now().Add(time.Hour), ByFirewall: true}))
 		for _, v := range []verb.Verb{verb.Keep, verb.Revert} {
 			_, err := l.TryStart(t, v.Kind, "worker-1", "{}")
-			operationtest.WantError(t, v.Kind, err, "tries no machine config", "")
+			operationtest.WantError(t, v.Kind, err, "no machine config in try mode", "")
 		}
 		l.must(l.Ops.ClearTrial(t.Context(), l.ServerID(t, "worker-1")))
 
@@ -128,7 +128,7 @@ func (l guardedLab) checkNoOldTalosGetsManyRules() {
 	}
 	l.WaitSuccess(t, l.open(ports...).ID)
 	_, err := l.TryStart(t, verb.Rollback.Kind, "worker-1", `{"yes": true}`)
-	operationtest.WantError(t, "a rollback", err, "would hang in its boot", "switch the cluster's firewall off")
+	operationtest.WantError(t, "a rollback", err, "would hang at boot", "disable the cluster's firewall")
 
 	plan, err := l.Firewalls.LoadPlan(t.Context(), l.ClusterRecord(t).ID)
 	l.must(err)
@@ -153,7 +153,7 @@ func (l guardedLab) checkAStoppedUpdateIsOneAlarm() {
 	}
 	l.Machine(t, "worker-1").CutPower()
 	first := l.open("web")
-	l.WantFailure(t, first.ID, "worker-1", "one that is down is left out")
+	l.WantFailure(t, first.ID, "worker-1", "so that it is skipped")
 	raised := alarms()
 	if raised == "[]" || l.keep().ID != first.ID {
 		t.Fatalf("it raises %s, or is repeated at once", raised)
@@ -208,6 +208,6 @@ func TestABalancerIsFoundBeforeTheFirstInstall(t *testing.T) {
 		c.Endpoint = "https://203.0.113.250:6443"
 		l.must(l.Store.PatchCluster(t.Context(), fleet.Cluster{ID: c.ID}, c))
 		_, err = l.Firewalls.Preview(t.Context(), "prod", settings)
-		operationtest.WantError(t, "a load balancer", err, "a load balancer hides who connects", "--kubernetes-cidr everywhere")
+		operationtest.WantError(t, "a load balancer", err, "a load balancer hides client addresses", "--kubernetes-cidr everywhere")
 	})
 }

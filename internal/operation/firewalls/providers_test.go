@@ -92,7 +92,7 @@ func TestProvidersGetTheirRulesAndTheOriginalsBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, on := newMixedCluster(t, operationtest.CrashingEngineOptions()), fleet.FirewallSettings{On: true}
 		plan, err := l.Firewalls.Preview(t.Context(), "prod", on)
-		if err != nil || !strings.Contains(strings.Join(plan.Notes, ""), "rules at Robot of worker-1 are replaced") {
+		if err != nil || !strings.Contains(strings.Join(plan.Notes, ""), "Robot rules on worker-1 are replaced") {
 			t.Errorf("the preview says %q, %v", plan.Notes, err)
 		}
 		l.Sim.Robot.Inject(hetzner.Fault{Path: "/firewall/*", Status: 403, Code: "FORBIDDEN"})
@@ -193,7 +193,7 @@ func TestAProviderGetsTheOldRulesAgain(t *testing.T) {
 			return strings.HasPrefix(addr, worker.IPv4+":") && f.Change != nil
 		})
 		op = l.Wait(t, startFirewallUpdate(t, l, operationtest.CrashActor, on).ID, 5*time.Minute)
-		if op.State != fleet.Failed || !strings.Contains(op.Error, "worker-1 answered before") {
+		if op.State != fleet.Failed || !strings.Contains(op.Error, "worker-1 stopped accepting connections") {
 			l.LogOperation(t, op)
 			t.Fatalf("it is %s", op.State)
 		}
@@ -201,11 +201,11 @@ func TestAProviderGetsTheOldRulesAgain(t *testing.T) {
 
 		l.FailDial.Store(func(string) bool { return false })
 		l.Sim.Cloud.Inject(hetzner.Fault{Method: "POST", Path: "/firewalls", Status: 403, Code: "token_readonly"})
-		l.WantFailure(t, startFirewallUpdate(t, l, "test", on).ID, "firewall of control-plane-1", "may only read")
+		l.WantFailure(t, startFirewallUpdate(t, l, "test", on).ID, "firewall of control-plane-1", "is read-only")
 
 		// A silent node proves nothing, and gets its rules.
 		l.UnreachableIP.Store(l.Server(t, "control-plane-1").IPv4)
-		l.WantLog(t, l.WaitSuccess(t, startFirewallUpdate(t, l, "test", on).ID), "control-plane-1 has its rules at the provider. It did not answer")
+		l.WantLog(t, l.WaitSuccess(t, startFirewallUpdate(t, l, "test", on).ID), "control-plane-1 has its provider rules. They are untested")
 	})
 }
 

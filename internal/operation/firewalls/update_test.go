@@ -137,7 +137,7 @@ func TestTheManagerNeverShutsItselfOut(t *testing.T) {
 			}
 		})
 		op := l.Wait(t, startFirewallUpdate(t, l, "test", talosOnly).ID, time.Minute)
-		if op.State != fleet.Failed || !strings.Contains(op.Error, "worker-1 answered no new connection") {
+		if op.State != fleet.Failed || !strings.Contains(op.Error, "worker-1 accepted no connection") {
 			l.LogOperation(t, op)
 			t.Fatalf("it is %s", op.State)
 		}

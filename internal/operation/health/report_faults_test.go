@@ -47,7 +47,7 @@ func TestFaultsAreReportedAsSentences(t *testing.T) {
 		{
 			"nobody tells of etcd",
 			health.ClusterReport{Nodes: []operation.NodeReport{plane("a", "no answer")}, Kubernetes: down},
-			[]string{"etcd: no control plane listed", "node a: no answer", "node a: Kubernetes says"},
+			[]string{"etcd: no control plane listed", "node a: no answer", "node a: Kubernetes reports"},
 		},
 		{
 			"only we do not reach Talos",
@@ -55,7 +55,7 @@ func TestFaultsAreReportedAsSentences(t *testing.T) {
 				Nodes:   []operation.NodeReport{plane("a", "no answer"), node("b", "no answer")},
 				Members: []etcd.Member{member("a", "")}, Kubernetes: kube("a", "b"),
 			},
-			[]string{"Talos does not answer on port 50000"},
+			[]string{"the Talos API (port 50000) is unreachable"},
 		},
 		{
 			"we do not reach Talos of one",
@@ -78,7 +78,7 @@ func TestFaultsAreReportedAsSentences(t *testing.T) {
 			health.ClusterReport{
 				Nodes: []operation.NodeReport{plane("a", "")}, Members: []etcd.Member{member("a", "Running"), {Hostname: "b"}, {Hostname: "c"}}, Kubernetes: strangers,
 			},
-			[]string{"etcd: 2 of 3 members run", "node c: Kubernetes says it is not Ready"},
+			[]string{"etcd: 2 of 3 members are running", "node c: Kubernetes reports it as not Ready"},
 		},
 		{
 			"a node was not asked",
@@ -91,12 +91,12 @@ func TestFaultsAreReportedAsSentences(t *testing.T) {
 		{
 			"two of three run",
 			health.ClusterReport{Members: []etcd.Member{member("a", "Running"), member("b", "Running"), member("c", "")}, Kubernetes: kube()},
-			[]string{"etcd: 2 of 3 members run"},
+			[]string{"etcd: 2 of 3 members are running"},
 		},
 		{
 			"one of three runs",
 			health.ClusterReport{Members: []etcd.Member{member("a", "Running"), member("b", ""), member("c", "")}, Kubernetes: kube()},
-			[]string{"etcd: no quorum, 1 of 3 members run and 2 are needed"},
+			[]string{"etcd: no quorum, 1 of 3 members are running and 2 are needed"},
 		},
 		{
 			"a learner has no vote", health.ClusterReport{Members: []etcd.Member{member("a", "Running"), {Learner: true}}, Kubernetes: kube()}, nil,
@@ -109,9 +109,9 @@ func TestFaultsAreReportedAsSentences(t *testing.T) {
 		{
 			"a service ails, and Kubernetes lacks the node",
 			health.ClusterReport{Nodes: []operation.NodeReport{node("a", "", "kubelet: Failed")}, Members: []etcd.Member{member("a", "Running")}, Kubernetes: kube()},
-			[]string{"node a: service kubelet: Failed", "node a: Kubernetes has no node of its name"},
+			[]string{"node a: service kubelet: Failed", "node a: Kubernetes has no node with its name"},
 		},
-		{"a node is not Ready", health.ClusterReport{Kubernetes: down, Members: []etcd.Member{member("a", "Running")}}, []string{"node a: Kubernetes says it is not Ready: KubeletNotReady"}},
+		{"a node is not Ready", health.ClusterReport{Kubernetes: down, Members: []etcd.Member{member("a", "Running")}}, []string{"node a: Kubernetes reports it as not Ready: KubeletNotReady"}},
 	} {
 		got := tc.look.Problems()
 		if len(got) != len(tc.want) {
@@ -150,13 +150,13 @@ func TestNotesOnAHealthyClusterAreNotFaults(t *testing.T) {
 	}
 
 	notes := strings.Join(young.Notes(), "\n")
-	for _, want := range []string{"b is joining etcd", "a runs Talos v1.13.9, the cluster v1.14.1", "a takes no new pods: it is cordoned (talos-manager server uncordon a)", "b takes no new pods while an operation works on it (talos-manager operation show op-1)"} {
+	for _, want := range []string{"b is joining etcd", "a runs Talos v1.13.9, but the cluster version is v1.14.1", "a is cordoned and accepts no new pods (talos-manager server uncordon a)", "b is cordoned by an operation (talos-manager operation show op-1)"} {
 		if !strings.Contains(notes, want) {
 			t.Errorf("nobody says %q: %s", want, notes)
 		}
 	}
 
-	if p := newReport(time.Hour).Problems(); len(p) != 1 || !strings.Contains(p[0], "node b: it joined etcd long ago") {
+	if p := newReport(time.Hour).Problems(); len(p) != 1 || !strings.Contains(p[0], "node b: it is stuck as an etcd learner") {
 		t.Errorf("a stuck learner: %q", p)
 	}
 }

@@ -42,7 +42,7 @@ func TestCertificatesOfKubeletsAreApproved(t *testing.T) {
 				t.Error(err)
 			}
 			return slices.ContainsFunc(all, func(f fleet.Fault) bool {
-				return f.Node == "worker-1" && strings.Contains(f.Reason, "no server that runs as a node") && strings.Contains(f.Hint.String(), "kubectl certificate approve")
+				return f.Node == "worker-1" && strings.Contains(f.Reason, "does not come from a known node") && strings.Contains(f.Hint.String(), "kubectl certificate approve")
 			})
 		}
 

@@ -116,17 +116,17 @@ func TestAPolicyAppliesSavedSettingsInItsWindows(t *testing.T) {
 		setPolicy(t, l.Lab, "2000-01-08T02:10:00Z", p)
 		l.runAt("2000-01-08T02:10:00Z", 0)
 		l.runAt("2000-01-01T01:00:00Z", 0)
-		l.wantStatus("Saturday, 1 January, 02:00 (UTC): the saved settings go to worker-2. The others follow after 3 h")
+		l.wantStatus("Saturday, 1 January, 02:00 (UTC): the saved changes are applied to worker-2. The others follow after 3 h")
 
 		l.SetState(t, "worker-1", fleet.Unhealthy)
 		l.runAt("2000-01-01T02:05:00Z", 0)
-		l.wantStatus("wait for worker-1 to be healthy")
+		l.wantStatus("waiting for worker-1 to be healthy")
 		l.SetState(t, "worker-1", fleet.Ready)
 
 		l.wantRollout(l.runAt("2000-01-01T02:10:00Z", 1), "worker-2 done") // by the engine's clock, shortly after midnight
 		l.runAt("2000-01-01T02:50:00Z", 1)
 		rest := l.runAt("2000-01-01T04:00:00Z", 2)
-		l.WaitForReason(t, rest.ID, "15 January, 02:00: this one has had 2 nodes")
+		l.WaitForReason(t, rest.ID, "15 January, 02:00: this window has already covered 2 nodes")
 
 		l.SetState(t, "worker-1", fleet.Unhealthy)
 		l.runAt("2000-01-15T02:10:00Z", 2)
@@ -138,7 +138,7 @@ func TestAPolicyAppliesSavedSettingsInItsWindows(t *testing.T) {
 			t.Errorf("the nodes differ in %s", d)
 		}
 		l.runAt("2000-01-29T02:10:00Z", 2)
-		l.wantStatus("No saved settings wait")
+		l.wantStatus("No saved changes are waiting")
 	})
 }
 
@@ -158,13 +158,13 @@ func TestAPolicyLeavesWhatIsOnlyOnANode(t *testing.T) {
 		l.SetPatch(t, "next-install", "apiVersion: v1alpha1\nkind: VolumeConfig\nname: STATE\nencryption: {provider: luks2, keys: [{slot: 0, nodeID: {}}]}\n")
 		l.compare()
 		l.runAt("2000-01-01T02:10:00Z", 0)
-		l.wantStatus("No saved settings wait for a window. Left to you: worker-1 was changed on the node.")
+		l.wantStatus("No saved changes are waiting for a window. Apply manually: worker-1 was changed on the node.")
 
 		l.saveSwappiness("9")
 		l.WaitSuccess(t, l.Start(t, verb.Apply, "worker-2", `{"yes": true, "mode": "staged"}`).ID)
 		l.WaitSuccess(t, l.Start(t, verb.Apply, "control-plane-1", `{"yes": true, "mode": "try"}`).ID)
 		l.runAt("2000-01-01T02:10:00Z", 0)
-		l.wantStatus("wait for the trial on control-plane-1 to end")
+		l.wantStatus("waiting for try mode on control-plane-1 to end")
 		time.Sleep(l.Ops.Paced(2 * talos.TryTimeout))
 
 		op := l.runAt("2000-01-01T02:30:00Z", 1)
@@ -173,7 +173,7 @@ func TestAPolicyLeavesWhatIsOnlyOnANode(t *testing.T) {
 			t.Error("the nodes that are left out were stored as pending")
 		}
 		l.runAt("2000-01-08T02:10:00Z", 1)
-		l.wantStatus("Left to you: worker-1 was changed on the node, worker-2 has a staged config.")
+		l.wantStatus("Apply manually: worker-1 was changed on the node, worker-2 has a staged config.")
 
 		setPolicy(t, l.Lab, "2000-01-15T02:10:00Z", fleet.Policy{Apply: true, Windows: saturdays, Canary: "worker-1"})
 		l.saveSwappiness("10")
@@ -189,7 +189,7 @@ func TestAFailedApplyStopsThePolicy(t *testing.T) {
 		setPolicy(t, l.Lab, "2000-01-01T02:10:00Z", fleet.Policy{Apply: true, Windows: saturdays, Channel: fleet.PatchChannel})
 		op := l.runAt("2000-01-01T02:10:00Z", 1)
 		l.Wait(t, op.ID, time.Hour)
-		l.wantStatus("Waits for your answer: Gate shop does not pass")
+		l.wantStatus("Needs input: Gate shop is failing")
 		if err := l.Ops.Approve(t.Context(), "anna", op.ID, "stop"); err != nil {
 			t.Fatal(err)
 		}
@@ -217,13 +217,13 @@ func TestAFailedApplyStopsThePolicy(t *testing.T) {
 		l.Wait(t, own.ID, time.Hour)
 		setPolicy(t, l.Lab, "2000-01-15T02:10:00Z", fleet.Policy{Apply: true, Windows: saturdays})
 		l.runAt("2000-01-15T02:10:00Z", 1)
-		l.wantStatus("somebody to retry or repeat operation " + own.ID)
+		l.wantStatus("someone to retry or repeat operation " + own.ID)
 
 		site.Status.Store(200)
 		l.WaitSuccess(t, l.Start(t, verb.ApplyCluster, "prod", `{"yes": true, "nodes": "worker-1"}`).ID)
 		l.runAt("2000-01-15T02:30:00Z", 1)
-		l.wantStatus("somebody to retry or repeat operation " + own.ID)
-		l.wantStops("somebody to retry or repeat", 1)
+		l.wantStatus("someone to retry or repeat operation " + own.ID)
+		l.wantStops("someone to retry or repeat", 1)
 	})
 }
 
@@ -232,7 +232,7 @@ func TestAnApprovalCoversOneStateOfTheSettingsOnce(t *testing.T) {
 		approve := func(op fleet.Operation) {
 			t.Helper()
 			l.Wait(t, op.ID, time.Hour)
-			l.wantStatus("Waits for your answer: Give the new machine config to 3 nodes of prod?")
+			l.wantStatus("Needs input: Apply the machine config to 3 nodes of prod?")
 			if err := l.Ops.Approve(t.Context(), "anna", op.ID, "prod"); err != nil {
 				t.Fatal(err)
 			}
@@ -255,7 +255,7 @@ func TestAnApprovalCoversOneStateOfTheSettingsOnce(t *testing.T) {
 		l.wake(second)
 		l.wantRollout(second, "worker-1 done, worker-2 left out, control-plane-1 done")
 		l.runAt("2000-01-15T02:10:00Z", 2)
-		l.wantStatus("does not try again on worker-2")
+		l.wantStatus("does not retry on worker-2")
 	})
 }
 
@@ -302,23 +302,23 @@ func TestAnApplyWaitsOnlyForWhatConcernsIt(t *testing.T) {
 			Kind: verb.Endpoint.Kind, ClusterID: l.ClusterRecord(t).ID, Actor: "anna", Input: cluster.EndpointOptions{Endpoint: "https://lb.example.com:6443"},
 		})
 		l.must(err)
-		l.WantFailure(t, refused.ID, "has a staged machine config", "")
+		l.WantFailure(t, refused.ID, "has a machine config that is staged", "")
 
 		l.Sim.Factory.SetFaults(func(f *factory.Faults) { f.Outage = 1000 })
 		setPolicy(t, l.Lab, "2000-01-03T09:00:00Z", fleet.Policy{Apply: true, Windows: saturdays, Channel: fleet.PatchChannel, Canary: "worker-2", Soak: 48 * time.Hour})
-		l.wantStatus("The next upgrade is not known now")
-		l.wantStatus("the saved settings go to worker-2")
+		l.wantStatus("Cannot determine the next upgrade")
+		l.wantStatus("the saved changes are applied to worker-2")
 
 		plain, rotating := l.ClusterRecord(t), l.ClusterRecord(t)
 		rotating.AcceptedSecrets = rotating.Secrets
 		l.must(l.Store.SetClusterCAs(ctx, plain, rotating))
-		l.wantStatus("somebody to finish the CA rotation")
+		l.wantStatus("someone to finish the CA rotation")
 		l.must(l.Store.SetClusterCAs(ctx, rotating, plain))
 
 		// A node that leaves does not restart the soak.
 		l.wantRollout(l.runAt("2000-01-08T02:10:00Z", 1), "worker-2 done")
 		l.SetState(t, "worker-1", fleet.Known)
-		l.wantStatus("the saved settings go to control-plane-1")
+		l.wantStatus("the saved changes are applied to control-plane-1")
 
 		setPolicy(t, l.Lab, "2000-01-10T09:00:00Z", fleet.Policy{Apply: true, Windows: saturdays, Canary: "worker-2"})
 		l.wantStatus("with nothing to change on worker-2")
@@ -326,13 +326,13 @@ func TestAnApplyWaitsOnlyForWhatConcernsIt(t *testing.T) {
 		_, err = l.Adopter.Adopt(ctx, "anna", "worker-1")
 		l.must(err)
 		l.must(l.Store.SetPendingReboot(ctx, l.ServerID(t, "worker-1"), l.Server(t, "worker-1").PendingReboot, fleet.PendingReboot{}))
-		l.wantStatus("worker-1 has differed since it was taken over")
+		l.wantStatus("worker-1 has differed since it was adopted")
 
 		listed := []fleet.Server{l.Server(t, "control-plane-1"), l.Server(t, "worker-1")}
 		_, err = l.Store.SyncServers(ctx, listed[0].AccountID, listed, nil, l.Now())
 		l.must(err)
 		l.SetPatch(t, "swap", `machine: {sysctls: {vm.swappiness: "8"}}`)
-		l.wantStatus("worker-2 to be compared")
+		l.wantStatus("worker-2 to be checked for config drift")
 		l.must(l.Reconciler.CompareConfigs(ctx))
 		if s := l.Server(t, "worker-2"); s.MissingAt.IsZero() || s.DriftedFields == 0 {
 			t.Errorf("missing since %v, it differs in %d fields", s.MissingAt, s.DriftedFields)
@@ -357,9 +357,9 @@ func TestAPolicySendsOnlyTheConfigThatItCompared(t *testing.T) {
 		<-compared
 		l.SetPatch(t, "swap", `machine: {sysctls: {vm.swappiness: "8"}}`)
 		setPolicy(t, l.Lab, "2000-01-01T02:30:00Z", fleet.Policy{Windows: saturdays, Channel: fleet.PatchChannel})
-		l.wantStatus("A config change is under way") // although Apply is off
+		l.wantStatus("A config change is in progress") // although Apply is off
 		close(proceed)
-		l.WantFailure(t, l.Children(t, op.ID)[0].ID, "have changed since they were compared", "operation retry")
+		l.WantFailure(t, l.Children(t, op.ID)[0].ID, "changed after the comparison", "operation retry")
 	})
 }
 
@@ -369,7 +369,7 @@ func TestARefusedApplyIsReportedOnce(t *testing.T) {
 		setPolicy(t, l.Lab, "2000-01-01T02:10:00Z", fleet.Policy{Apply: true, Windows: saturdays, Canary: "location=nowhere"})
 		l.runAt("2000-01-01T02:10:00Z", 0)
 		l.runAt("2000-01-01T02:30:00Z", 0)
-		l.wantStops("could not begin", 1)
+		l.wantStops("failed to start", 1)
 	})
 }
 
@@ -381,7 +381,7 @@ func TestWithoutApplyEachUpgradeCountsItsOwnNodes(t *testing.T) {
 		l.wantRollout(runPolicy(t, l.Lab)[0], "worker-1 done")
 		setClock(t, l.Lab, "2000-01-01T04:00:00Z")
 		rest := runPolicy(t, l.Lab)[0]
-		l.WaitForReason(t, rest.ID, "this one has had 1 node")
+		l.WaitForReason(t, rest.ID, "this window has already covered 1 node")
 		if got := l.RolloutSummary(t, rest.ID); strings.Count(got, "done") != 1 {
 			t.Errorf("the second roll-out has %q", got)
 		}

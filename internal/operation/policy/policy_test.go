@@ -108,13 +108,13 @@ func TestAPolicyUpgradesInItsWindows(t *testing.T) {
 			t.Fatalf("%d roll-outs after a week", len(all))
 		}
 		op := l.WaitUntil(t, all[0].ID, time.Hour, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "maintenance window") })
-		if want := "the maintenance window on Saturday, 15 January, 02:00: this one has had 1 node"; op.WaitingFor != want {
+		if want := "the maintenance window on Saturday, 15 January, 02:00: this window has already covered 1 node"; op.WaitingFor != want {
 			t.Errorf("it waits for %q", op.WaitingFor)
 		}
 		if got := l.RolloutSummary(t, op.ID); strings.Count(got, "done") != 1 || strings.Contains(got, "worker") {
 			t.Errorf("in the second window: %s", got)
 		}
-		if got := nextPolicyAction(t, l); !strings.Contains(got, "under way, and waits for the maintenance window") {
+		if got := nextPolicyAction(t, l); !strings.Contains(got, "in progress, waiting for the maintenance window") {
 			t.Errorf("meanwhile it says %q", got)
 		}
 		if err := rollout.New(l.Ops).Resume(t.Context(), "anna", op.ID); err != nil { // the user does not want to wait
@@ -150,7 +150,7 @@ func TestAPolicyStopsAfterAFailureAndReportsIt(t *testing.T) {
 		}
 		said := 0
 		for _, e := range events {
-			if e.Verb == "policy.stop" && strings.Contains(e.Text, "Gate shop does not pass. What should happen?") {
+			if e.Verb == "policy.stop" && strings.Contains(e.Text, "Gate shop is failing. How do you want to continue?") {
 				said++
 			}
 		}
@@ -193,7 +193,7 @@ func TestAPolicyAsksByDayAndBeginsAtNight(t *testing.T) {
 			t.Fatalf("on Monday, %d roll-outs", len(all))
 		}
 		asks := l.Wait(t, all[0].ID, time.Minute)
-		if asks.State != fleet.Asking || !strings.HasPrefix(nextPolicyAction(t, l.Lab), "Waits for your answer: Upgrade 5 nodes of prod to Talos v1.14.1?") {
+		if asks.State != fleet.Asking || !strings.HasPrefix(nextPolicyAction(t, l.Lab), "Needs input: Upgrade 5 nodes of prod to Talos v1.14.1?") {
 			t.Fatalf("it is %s, and the policy says %q", asks.State, nextPolicyAction(t, l.Lab))
 		}
 		if err := l.Ops.Approve(t.Context(), "anna", asks.ID, "prod"); err != nil {
@@ -209,7 +209,7 @@ func TestAPolicyAsksByDayAndBeginsAtNight(t *testing.T) {
 		if err := engine.Wake(t.Context(), asks.ID); err != nil {
 			t.Fatal(err)
 		}
-		l.WaitUntil(t, asks.ID, time.Minute, func(op fleet.Operation) bool { return op.WaitingFor == "worker-1 to be done" })
+		l.WaitUntil(t, asks.ID, time.Minute, func(op fleet.Operation) bool { return op.WaitingFor == "worker-1 to finish" })
 	})
 }
 
@@ -224,7 +224,7 @@ func TestAPolicyWaitsForItsCanaryCluster(t *testing.T) {
 			t.Fatal(err)
 		}
 		setPolicy(t, l.Lab, "2000-01-01T01:10:00Z", fleet.Policy{Channel: fleet.PatchChannel, Windows: []string{"Sat 02:00-06:00"}, TimeZone: "Europe/Berlin", CanaryCluster: "stage", Soak: 48 * time.Hour})
-		if got := nextPolicyAction(t, l.Lab); got != "Waits until cluster stage runs Talos v1.14.1." || len(runPolicy(t, l.Lab)) > 0 {
+		if got := nextPolicyAction(t, l.Lab); got != "Waiting until cluster stage runs Talos v1.14.1." || len(runPolicy(t, l.Lab)) > 0 {
 			t.Errorf("it says %q, and has begun %d roll-outs", got, len(runPolicy(t, l.Lab)))
 		}
 		if stage, err = l.Store.Cluster(t.Context(), stage.ID); err != nil {

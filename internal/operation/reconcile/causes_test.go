@@ -222,7 +222,7 @@ func (l *causeLab) fillEtcd() func() {
 	l.machine(l.t, "control-plane-1").SetFaults(func(f *world.Faults) { f.EtcdFull = 1 })
 	return func() {
 		l.runOperation(verb.Defragment, "prod", "{}")
-		l.wantCause("defragmented", "takes no changes: The database of etcd has been full | Clear the alarm")
+		l.wantCause("defragmented", "rejects writes: The etcd database has been full | Disarm alarm")
 		_, err := l.Operations.Etcd.DisarmAlarms(l.t.Context(), "anna", "prod")
 		must(l.t, err)
 	}
@@ -249,62 +249,62 @@ func TestSituationsAndTheirCauses(t *testing.T) {
 		}{
 			{
 				"a worker is off", func() func() { return l.cutPower("worker-1") },
-				"works, with one node fewer: worker-1 has been off | Switch it on: server poweron worker-1",
+				"is running with one node fewer: worker-1 has been powered off | Power it on: server poweron worker-1",
 			},
 			{
 				"the control plane behind the endpoint is off", func() func() { return l.cutPower("control-plane-1") },
-				"runs, but kubectl cannot connect: control-plane-1 has been off | Switch it on",
+				"is up, but kubectl cannot connect: control-plane-1 has been powered off | Power it on",
 			},
 			{
 				"two control planes are off", func() func() { return l.cutPower("control-plane-2", "control-plane-3") },
-				"is down: control-plane-2 and control-plane-3 have been off | Switch both on: server power control-plane-2 control-plane-3 on",
+				"is down: control-plane-2 and control-plane-3 have been powered off | Power both on: server poweron control-plane-2 control-plane-3",
 			},
 			{
 				"a worker is on and silent", func() func() { return l.hang("worker-1") },
-				"works, with one node fewer: worker-1 has not answered | Restart it: server reboot worker-1 --hard",
+				"is running with one node fewer: worker-1 has been unreachable | Restart it: server reboot worker-1 --hard",
 			},
 			{
 				"the network to the cluster is cut", func() func() { return l.block(true, true) },
-				"does not answer: Talos Manager has not reached any of its nodes | Check again: cluster health prod",
+				"is unreachable: Talos Manager has been unable to reach any of its nodes | Check again: cluster health prod",
 			},
 			{
 				"the port of Talos is closed", func() func() { return l.block(true, false) },
-				"works: Talos Manager has not reached its control planes | Check again",
+				"works: Talos Manager has been unable to reach its control planes | Check again",
 			},
 			{
 				"the port of Kubernetes is closed", func() func() { return l.block(false, true) },
-				"is down: The Kubernetes API has not answered | Check again",
+				"is down: The Kubernetes API has been unreachable | Check again",
 			},
 			{
 				"a kubelet does not start after a change", l.breakKubelet,
-				"works, with one node fewer: worker-1 has not been Ready | See the log of kubelet: node logs worker-1 kubelet",
+				"is running with one node fewer: worker-1 has not been Ready | View logs of kubelet: node logs worker-1 kubelet",
 			},
 			{
 				"a disk is full", func() func() { return l.fillDisk("worker-1") },
-				"works, for now: The disk of worker-1 is 97 % full | Look at worker-1",
+				"is at risk: The disk of worker-1 is 97 % full | View worker-1",
 			},
 			{
 				"the database of etcd is full", l.fillEtcd,
-				"takes no changes: The database of etcd has been full | Defragment etcd: etcd defragment prod",
+				"rejects writes: The etcd database has been full | Defragment etcd: etcd defragment prod",
 			},
 			{
 				"the endpoint is wrong", func() func() { return l.setEndpoint(wrongEndpoint) },
-				"runs, but kubectl cannot connect: The endpoint " + wrongEndpoint + " has not answered | Change the endpoint",
+				"is up, but kubectl cannot connect: The endpoint " + wrongEndpoint + " has been unreachable | Change endpoint",
 			},
 			{
 				"a node was drained and forgotten", func() func() {
 					l.runOperation(verb.Drain, "worker-1", `{"yes": true, "pods": "leave"}`)
 					return func() { l.runOperation(verb.Uncordon, "worker-1", "{}") }
 				},
-				"works, but one node is idle: worker-1 has been cordoned | Uncordon it: server uncordon worker-1",
+				"is up, but one node is cordoned: worker-1 has been cordoned | Uncordon it: server uncordon worker-1",
 			},
 			{
 				"the provider is away", func() func() { return l.failProvider(503, "") },
-				": Hetzner has not answered for account cloud | Check the account",
+				": Hetzner has been unreachable for account cloud | Check account",
 			},
 			{
 				"the provider refuses the login", func() func() { return l.failProvider(401, "unauthorized") },
-				": Hetzner has refused the login of account cloud | Enter a new login: account rotate cloud",
+				": Hetzner has rejected the credentials of account cloud | Update credentials: account rotate cloud",
 			},
 			{
 				"the last backup is old", l.ageBackup,
@@ -312,7 +312,7 @@ func TestSituationsAndTheirCauses(t *testing.T) {
 			},
 			{
 				"a server was given up as lost", func() func() { return l.giveUp("worker-1") },
-				"works, with one node fewer: worker-1 was given up as lost | Start the rescue system of worker-1: server rescue worker-1",
+				"is running with one node fewer: worker-1 was declared lost | Boot rescue on worker-1: server rescue worker-1",
 			},
 		} {
 			end := tc.begin()
@@ -325,7 +325,7 @@ func TestSituationsAndTheirCauses(t *testing.T) {
 
 		l.Operations.Now = func() time.Time { return time.Now().AddDate(11, 0, 0) }
 		if got := describeCauses(l.round("the certificates have ended")); !slices.ContainsFunc(got, func(text string) bool {
-			return strings.Contains(text, "The certificate authority of Kubernetes end") && strings.HasSuffix(text, "Rotate it: cluster rotate-ca prod --api=kubernetes")
+			return strings.Contains(text, "The CA of Kubernetes expire") && strings.HasSuffix(text, "Rotate CA: cluster rotate-ca prod --api=kubernetes")
 		}) {
 			t.Errorf("the certificates have ended: got %q", got)
 		}
@@ -335,7 +335,7 @@ func TestSituationsAndTheirCauses(t *testing.T) {
 		l.sim.World.RemoveMachine(l.machine(t, "control-plane-3"))
 		must(t, l.SyncAll(t.Context()))
 		l.wantCause("two control planes are gone",
-			"is down: control-plane-2 and control-plane-3 have been gone | Read the accounts again")
+			"is down: control-plane-2 and control-plane-3 have been missing | Sync accounts")
 	})
 }
 
@@ -381,9 +381,9 @@ func TestPlannedWorkIsACauseOnlyWhenLate(t *testing.T) {
 		}
 
 		time.Sleep(verb.Shutdown.Duration)
-		l.wantCause("late", "runs, but kubectl cannot connect: control-plane-1 has been down | See what it waits for: operation show")
+		l.wantCause("late", "is up, but kubectl cannot connect: control-plane-1 has been down | View progress: operation show")
 		succeed()
-		if all := l.wantCause("done", "runs, but kubectl cannot connect: control-plane-1 has been off"); all[0].Meaning != "test switched it off. etcd cannot lose another member." {
+		if all := l.wantCause("done", "is up, but kubectl cannot connect: control-plane-1 has been powered off"); all[0].Meaning != "test powered it off. etcd cannot lose another member." {
 			t.Errorf("it was switched off on purpose: %q", all[0].Meaning)
 		}
 	})

@@ -66,7 +66,7 @@ func TestAProviderThatHangsHidesNoDeadNode(t *testing.T) {
 		l.machine(t, "worker-2").CutPower()
 		check("two are dead")
 		for _, name := range []string{"worker-1", "worker-2"} {
-			if s := l.server(t, name); s.State != fleet.Unhealthy || !strings.HasPrefix(s.StateReason, "its Talos does not answer") {
+			if s := l.server(t, name); s.State != fleet.Unhealthy || !strings.HasPrefix(s.StateReason, "its Talos API is unreachable") {
 				t.Errorf("%s is %s: %s", name, s.State, s.StateReason)
 			}
 		}
@@ -130,7 +130,7 @@ func TestAServerThatIsOnAgainIsNotCalledSwitchedOff(t *testing.T) {
 		looks := func(when string, power fleet.Power, off bool) {
 			t.Helper()
 			must(t, l.ReconcileNodes(t.Context()))
-			if s := l.server(t, "worker-1"); s.State != fleet.Unhealthy || s.Power != power || strings.Contains(s.StateReason, "switched off") != off {
+			if s := l.server(t, "worker-1"); s.State != fleet.Unhealthy || s.Power != power || strings.Contains(s.StateReason, "powered off") != off {
 				t.Errorf("%s: it is %s, %s: %s", when, s.State, s.Power, s.StateReason)
 			}
 		}

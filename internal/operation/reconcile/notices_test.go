@@ -66,7 +66,7 @@ func TestEachOutageIsSentAndResolved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newNodesLab(t)
 		l.silence("cp-1")
-		l.wantMessages("one control plane fails", 5*time.Minute, "all: +prod works, with one node fewer cp-1")
+		l.wantMessages("one control plane fails", 5*time.Minute, "all: +prod is running with one node fewer cp-1")
 		blip := fleet.Fault{Check: fleet.FaultAPI, Urgent: true, Stage: fleet.StageSeen, Since: time.Now()}
 		must(t, l.Store.UpdateFaults(t.Context(), l.cluster.ID, []fleet.Fault{blip}, nil, nil))
 		l.wantMessages("one check of the API fails", time.Minute)
@@ -79,7 +79,7 @@ func TestEachOutageIsSentAndResolved(t *testing.T) {
 			l.wantMessages("the quorum is back", 5*time.Minute, "all: -prod is down cp-1 cp-2")
 		}
 		l.recover("cp-1")
-		l.wantMessages("all are back", 5*time.Minute, "all: -prod works, with one node fewer cp-1")
+		l.wantMessages("all are back", 5*time.Minute, "all: -prod is running with one node fewer cp-1")
 	})
 }
 
@@ -87,15 +87,15 @@ func TestOnlyANewServerInAGroupIsSent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newNodesLab(t)
 		l.silence("w-1", "w-2", "w-3")
-		l.wantMessages("three fail", 5*time.Minute, "all: +prod works, with 3 nodes fewer w-1 w-2 w-3")
+		l.wantMessages("three fail", 5*time.Minute, "all: +prod is running with 3 nodes fewer w-1 w-2 w-3")
 		l.recover("w-1", "w-2")
 		l.wantMessages("the oldest recover", 5*time.Minute)
 		l.silence("cp-1")
-		l.wantMessages("another fails", 5*time.Minute, "all: +prod works, with 2 nodes fewer cp-1 w-3")
+		l.wantMessages("another fails", 5*time.Minute, "all: +prod is running with 2 nodes fewer cp-1 w-3")
 		l.recover("cp-1")
 		l.silence("w-1")
 		l.wantMessages("one fails again", 30*time.Minute)
-		l.wantMessages("and stays down", 30*time.Minute, "all: +prod works, with 2 nodes fewer w-1 w-3")
+		l.wantMessages("and stays down", 30*time.Minute, "all: +prod is running with 2 nodes fewer w-1 w-3")
 	})
 }
 
@@ -103,18 +103,18 @@ func TestANodeThatTurnsOutToBeOffIsNeitherOverNorNew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newNodesLab(t)
 		l.silence("w-1")
-		l.wantMessages("it is silent", 5*time.Minute, "all: +prod works, with one node fewer w-1")
+		l.wantMessages("it is silent", 5*time.Minute, "all: +prod is running with one node fewer w-1")
 		s := l.server(t, "w-1")
 		must(t, l.Store.SetProviderStatus(t.Context(), s.ID, s.Name, s.Status, fleet.PowerOff, false, time.Now()))
 		l.wantMessages("it is off", 5*time.Minute)
 
 		status, err := manage.LoadFleetStatus(t.Context(), l.Store)
 		must(t, err)
-		if cond := status.ServerCondition(s); cond.Reason != "It is switched off" || cond.Code != condition.NotReady {
+		if cond := status.ServerCondition(s); cond.Reason != "It is powered off" || cond.Code != condition.NotReady {
 			t.Errorf("while its state is still %s, its condition is %+v", s.State, cond)
 		}
 		l.recover("w-1")
-		l.wantMessages("it is back", 5*time.Minute, "all: -prod works, with one node fewer w-1")
+		l.wantMessages("it is back", 5*time.Minute, "all: -prod is running with one node fewer w-1")
 	})
 }
 

@@ -193,14 +193,14 @@ func (l *lab) checkWorkerFailsAndRecovers(t *testing.T) {
 				t.Errorf("it is switched off, and its power %s", s.Power)
 			}
 			must(t, l.ReconcileNodes(t.Context()))
-			if s := l.server(t, "worker-1"); !strings.HasPrefix(s.StateReason, "it is switched off (") {
+			if s := l.server(t, "worker-1"); !strings.HasPrefix(s.StateReason, "it is powered off (") {
 				t.Errorf("after another look it is unhealthy because %q", s.StateReason)
 			}
 			m.PowerOn()
 		}
 	}
 
-	if said := l.eventTexts(t, "server.unhealthy"); len(said) != 1 || !strings.HasPrefix(said[0], "worker-1 is unhealthy: it is switched off (its Talos does not answer any more") {
+	if said := l.eventTexts(t, "server.unhealthy"); len(said) != 1 || !strings.HasPrefix(said[0], "worker-1 is unhealthy: it is powered off (its Talos API is unreachable") {
 		t.Errorf("the events say %q", said)
 	}
 	if s := l.server(t, "control-plane-1"); s.State != fleet.Ready {
@@ -223,7 +223,7 @@ func (l *lab) checkDeletedNode(t *testing.T, remove func()) {
 	if s := l.server(t, "worker-1"); s.State != fleet.Unhealthy {
 		t.Errorf("without its node it is %s", s.State)
 	}
-	if texts := l.eventTexts(t, "server.unhealthy"); texts[0] != "worker-1 is unhealthy: its node worker-1 is gone" {
+	if texts := l.eventTexts(t, "server.unhealthy"); texts[0] != "worker-1 is unhealthy: its node worker-1 no longer exists" {
 		t.Errorf("the events say %q", texts)
 	}
 }
@@ -246,7 +246,7 @@ func (l *lab) checkManualUpgrade(t *testing.T, c fleet.Cluster) {
 	if s := l.server(t, "control-plane-1"); s.TalosVersion != talos || s.KubernetesVersion != runs {
 		t.Errorf("its control plane runs Talos %s, Kubernetes %s", s.TalosVersion, s.KubernetesVersion)
 	}
-	if said := l.eventTexts(t, "cluster.talos"); len(said) != 1 || said[0] != "prod runs Talos "+talos+", the records had v1.13.9" {
+	if said := l.eventTexts(t, "cluster.talos"); len(said) != 1 || said[0] != "prod runs Talos "+talos+", previously recorded as v1.13.9" {
 		t.Errorf("the events say %q", said)
 	}
 	if said := l.eventTexts(t, "cluster.kubernetes"); len(said) != 1 || !strings.Contains(said[0], runs) {
@@ -274,7 +274,7 @@ func (l *lab) checkAPIOutage(t *testing.T) {
 		}
 	}
 
-	if said := l.eventTexts(t, "server.unhealthy"); !strings.Contains(said[0], "API of prod does not answer") {
+	if said := l.eventTexts(t, "server.unhealthy"); !strings.Contains(said[0], "API of prod is unreachable") {
 		t.Errorf("the events say %q", said)
 	}
 	h := l.health(t)
@@ -323,7 +323,7 @@ func TestAnEndpointThatDiesMakesOnlyItsOwnNodeUnhealthy(t *testing.T) {
 		}
 		// A control plane that was unassigned here is still a member of etcd.
 		left, err := l.app.Manager.Assign(t.Context(), "test", "control-plane-3", client.AssignmentChange{Cluster: new(string), Force: true})
-		if err != nil || left.State != fleet.Known || !strings.Contains(left.StateReason, "Talos still runs on it") {
+		if err != nil || left.State != fleet.Known || !strings.Contains(left.StateReason, "It still runs Talos") {
 			t.Errorf("it left as %+v, %v", left, err)
 		}
 		must(t, l.ReconcileNodes(t.Context()))
