@@ -183,7 +183,7 @@ func (p *groupPlan) removesServers() bool {
 }
 
 func (p *groupPlan) describeRemovals() string {
-	return "removing " + strings.Join(p.consent().Remove, ", ") + " from group " + p.group.Name + " of " + p.cluster.Name // pending approvals match by this text
+	return "removing " + strings.Join(p.consent().Remove, ", ") + " from " + p.title()
 }
 
 // write saves the plan. The error is store.ErrStale if the group has changed since.

@@ -20,7 +20,7 @@ var labels = func() *strings.Replacer {
 		"Wiping and taking out", "Wiping and detaching", "Renewing etcd", "Rebuilding etcd member",
 	}
 	for _, v := range verb.All() {
-		pairs = append(pairs, stoppedWord(v.Kind), fleet.Capitalize(v.Noun)+" failed")
+		pairs = append([]string{stoppedWord(v.Kind), fleet.Capitalize(v.Noun) + " failed"}, pairs...) // the first match wins
 	}
 	return strings.NewReplacer(pairs...)
 }()
