@@ -83,7 +83,7 @@ func TestAPolicyUpgradesInItsWindows(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.NewWithClusterVersions(t, "v1.13.9", "v1.34.1", "control-plane-1", "control-plane-2", "control-plane-3", "worker-1")
 		setPolicy(t, l, "1999-12-27T07:00:00Z", fleet.Policy{Channel: fleet.MinorChannel, Windows: []string{"Sat 02:00-06:00"}, TimeZone: "Europe/Berlin", Nodes: 1, Canary: "worker-1", Soak: 24 * time.Hour})
-		if got := nextPolicyAction(t, l); !strings.HasPrefix(got, "Saturday, 1 January, 02:00 (Europe/Berlin): Talos v1.13.9 becomes v1.14.1 on worker-1.") || !strings.HasSuffix(got, "The others follow after 1 d.") {
+		if got := nextPolicyAction(t, l); !strings.HasPrefix(got, "Saturday, 1 January, 02:00 (Europe/Berlin): Talos v1.13.9 is upgraded to v1.14.1 on worker-1.") || !strings.HasSuffix(got, "The others follow after 1 d.") {
 			t.Errorf("on Monday, it says %q", got)
 		}
 		if all := runPolicy(t, l); len(all) > 0 {
@@ -239,7 +239,7 @@ func TestAPolicyWaitsForItsCanaryCluster(t *testing.T) {
 			l.Store.WriteOperation(t.Context(), upgrade.ID, 0, workflow.Change{State: fleet.Succeeded, Finished: &now})); err != nil {
 			t.Fatal(err)
 		}
-		if got := nextPolicyAction(t, l.Lab); !strings.HasPrefix(got, "Saturday, 8 January, 02:00 (Europe/Berlin): Talos v1.14.0 becomes v1.14.1 on all nodes.") {
+		if got := nextPolicyAction(t, l.Lab); !strings.HasPrefix(got, "Saturday, 8 January, 02:00 (Europe/Berlin): Talos v1.14.0 is upgraded to v1.14.1 on all nodes.") {
 			t.Errorf("then it says %q", got)
 		}
 	})
