@@ -76,7 +76,7 @@ func (p *program) operationReject() *cobra.Command {
 			return err
 		}
 		return fleet.Errorf(fleet.Conflict, "operation %s is not awaiting approval", op.ID).
-			WithHint("to stop it anyway, use operation cancel")
+			WithHint(`if it is still active, "operation cancel" stops it`)
 	})
 	return cmd
 }

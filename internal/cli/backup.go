@@ -11,6 +11,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/cli/contexts"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
+	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/serve/app"
 )
 
@@ -128,7 +129,7 @@ func writeBackupSummary(t *term.Table, b app.Backup, command string) {
 	case command == "create":
 		t.Field("key", b.KeyLocation+" decrypts its secrets and is not in the backup: keep a copy elsewhere")
 	case command == "restore" && b.Unfinished > 0:
-		t.Field("failed", fmt.Sprintf("%d operations that were active during the backup: talos-manager operation list --state failed", b.Unfinished))
+		t.Field("failed", fleet.FormatCount(b.Unfinished, "unfinished operation")+": talos-manager operation list --state failed")
 	default:
 		t.Field("key", b.KeyLocation+" decrypts its secrets")
 	}

@@ -39,6 +39,7 @@ var formerFlags = []struct{ prefix, former, current string }{
 	{"", "plan", "dry-run"},
 	{"", "program", "binary"},
 	{"", "replace-after", "auto-repair-after"},
+	{"pool", "replicas", "count"}, // as in kubectl scale
 	{"cluster kubeconfig", "rights", "role"},
 	{"", "second-factor", "2fa"},
 	{"", "secrets", "allow-secrets"},

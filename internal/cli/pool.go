@@ -3,10 +3,12 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/lists"
@@ -14,8 +16,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-const poolHelp = `A node pool keeps a number of identical Cloud workers, named CLUSTER-POOL-N. You can omit POOL if the
-cluster has only one.
+const poolHelp = `A node pool keeps a number of identical Cloud workers, named CLUSTER-POOL-N. If a cluster has one
+pool, only "pool delete" needs its name.
 
 A change lists the monthly cost and the servers to delete, and asks for confirmation. Nodes are drained and deleted one
 at a time. Auto-repair power-cycles a dead node once, and then replaces it, unless a second node is down too.
@@ -55,9 +57,22 @@ func (p *program) poolCommand() *cobra.Command {
 		w, all := p.newWorkersCommand()
 		cmd := a.describe("pool "+name, all)
 		cmd.ValidArgsFunction, cmd.RunE = p.completeAfter(clusterNames, poolNames), p.withClient(w.runAction)
+		if count := cmd.Flags().Lookup("count"); count != nil {
+			count.Value = absoluteCount{count.Value}
+		}
 		noun.AddCommand(cmd)
 	}
 	return noun
+}
+
+// absoluteCount refuses +1, which reads as "one more" but would scale down to one.
+type absoluteCount struct{ pflag.Value }
+
+func (v absoluteCount) Set(text string) error {
+	if strings.HasPrefix(text, "+") {
+		return errors.New("specify the total number of workers")
+	}
+	return v.Value.Set(text)
 }
 
 func poolNames(ctx context.Context, c *client.Client, cluster string) ([]string, error) {

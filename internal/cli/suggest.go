@@ -26,7 +26,7 @@ var keywords = map[string]string{
 	"cluster rotate-ca":   "rotate ca certificate renew",
 	"cluster upgrade-k8s": "upgrade k8s kubernetes",
 	"down":                "uninstall teardown destroy",
-	"firewall enable":     "open close allow port update set on",
+	"firewall enable":     "open close allow port update set on add-rule",
 	"firewall disable":    "off",
 	"operation list":      "rollout status history",
 	"orphan":              "leftover",

@@ -40,7 +40,7 @@ func (m *Manager) AssignWithoutProbe(ctx context.Context, actor, ref string, cha
 	if err != nil {
 		return s, err
 	}
-	loss := "From then on, one person can stop it and wipe its disks."
+	loss := "A single user can then stop it and wipe its disks."
 	err = m.WithApproval(ctx, actor, s.Assignment.ClusterID, "assign-server", describeRelease(s), loss, func(ctx context.Context) (err error) {
 		assigned, err = m.assign(ctx, actor, s.ID, change, true)
 		return err

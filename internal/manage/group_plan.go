@@ -392,7 +392,7 @@ func (p *groupPlan) describeMembers() (all []string) {
 		case m.Order.State == fleet.OrderWanted:
 			all = append(all, "The order for "+m.Name+" is cancelled.")
 		default:
-			all = append(all, fmt.Sprintf("%s (%s) is deleted, with all data on its disk.", m.Name, m.State))
+			all = append(all, fmt.Sprintf("%s (%s) will be deleted, with all data on its disk.", m.Name, m.State))
 		}
 		if volumes := p.volumes[m.Server.Hostname()]; len(volumes) > 0 {
 			all = append(all, "These local volumes are lost with "+m.Name+": "+fleet.JoinTruncated(volumes, 5)+".")

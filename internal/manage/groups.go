@@ -221,6 +221,7 @@ func (p *groupPlan) write(ctx context.Context, e *store.Edit, actor string, now 
 		text += "; deleting"
 	case p.request.Pause:
 		text += "; paused"
+		g.Removals = nil // resuming lists them again, and needs new consent
 		if err := withdrawOrders(ctx, e, p.staying, now); err != nil {
 			return err
 		}

@@ -16,7 +16,7 @@ type Cause struct {
 	ServerIDs   []string
 	OperationID string // the operation that stopped, is late, or applies the remedy
 
-	Impact   string    // follows the cluster's name: "is down", "works, with one node fewer"
+	Impact   string    // follows the cluster's name: "is down", "is running"
 	Fact     string    // "cp-2 and cp-3 have been off"
 	Since    time.Time // zero if the sentence has no time
 	Meaning  string    // whole sentences: "etcd needs one of them."

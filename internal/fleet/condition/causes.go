@@ -216,7 +216,7 @@ const maxEffects = 20
 func (d *diagnosis) newCause(kind Kind, group string, began time.Time, serverIDs []string, faults []fleet.Fault) Cause {
 	c := Cause{
 		ID: faultIDPrefix(d.cluster.ID) + group, Kind: kind, Level: Attention, ClusterID: d.cluster.ID, Cluster: d.cluster.Name,
-		ServerIDs: serverIDs, Impact: "works", Began: began, Covers: lists.Map(faults, faultKey),
+		ServerIDs: serverIDs, Impact: "is running", Began: began, Covers: lists.Map(faults, faultKey),
 	}
 	for _, f := range faults[:min(len(faults), maxEffects)] {
 		c.Effects = append(c.Effects, Note{describeFault(f), f.Since})

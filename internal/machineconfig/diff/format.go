@@ -97,7 +97,7 @@ func (p *Prediction) Summary() string {
 	case p.PendingReboot:
 		parts = append(parts, "Marked changes take effect only after a reboot. Applying reboots the node unless you choose another mode.")
 	default:
-		parts = append(parts, "Applied without a reboot.")
+		parts = append(parts, "Needs no reboot.")
 	}
 	if len(p.Services) > 0 && !p.Reboots {
 		parts = append(parts, "Restarts "+strings.Join(p.Services, ", ")+".")

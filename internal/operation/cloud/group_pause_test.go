@@ -37,7 +37,9 @@ func TestAPausedPoolNeitherRepairsNorDeletes(t *testing.T) {
 			t.Fatalf("only the running removal may finish: %+v", g)
 		}
 
-		l.set(client.WorkerGroupChange{Count: new(0)})
+		if plan := l.set(client.WorkerGroupChange{Count: new(0)}); len(plan.Change.Remove) != 1 {
+			t.Errorf("resuming does not name the server that it deletes: %v", plan.Does)
+		}
 		l.passUntil("the end of the pool", func() bool {
 			all, err := l.Manager.WorkerGroups(ctx, "prod")
 			return err == nil && len(all) == 0

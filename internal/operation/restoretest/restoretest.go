@@ -44,9 +44,9 @@ func Unpack(w *drill.Workspace, archive io.Reader, key []byte, cluster string, b
 
 	switch {
 	case b.Revision != 0 && facts.Revision != b.Revision:
-		return plane, fleet.Errorf(fleet.Invalid, "its snapshot has revision %d, but %d was recorded", facts.Revision, b.Revision).WithHint("take another one: talos-manager cluster backup create %s", cluster)
+		return plane, fleet.Errorf(fleet.Invalid, "its snapshot has revision %d, but %d was recorded", facts.Revision, b.Revision).WithHint("create a new backup: talos-manager cluster backup create %s", cluster)
 	case len(facts.CACertificates) > 0 && !facts.MatchesCA(plane.KubernetesCA()):
-		return plane, fleet.Errorf(fleet.Invalid, "its snapshot and its machine configs belong to different clusters").WithHint("take another one: talos-manager cluster backup create %s", cluster)
+		return plane, fleet.Errorf(fleet.Invalid, "its snapshot and its machine configs belong to different clusters").WithHint("create a new backup: talos-manager cluster backup create %s", cluster)
 	}
 	w.Logf("%s is intact: etcd revision %d, members %s", b.Name, facts.Revision, strings.Join(facts.Members, ", "))
 	if !facts.Encrypted {

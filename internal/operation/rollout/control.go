@@ -27,7 +27,7 @@ func (c Control) IsResumable(op fleet.Operation) bool {
 }
 
 func (c Control) pauseReason() string {
-	return "somebody to resume it: " + c.PausedBy + " has paused it"
+	return "a user to resume it: " + c.PausedBy + " has paused it"
 }
 
 func controlKey(id string) string { return "rollout." + id }
