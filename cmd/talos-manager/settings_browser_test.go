@@ -25,7 +25,7 @@ func (l *lab) changeSettingsByClicks(t *testing.T, b *webtest.Tab, c *client.Cli
 	b.WaitForText("5 nodes do not run the saved machine config yet")
 	takeScreenshots(b, "not-applied")
 	b.ClickText("Apply to 5 nodes…")
-	b.WaitForText("Takes effect immediately: machine.sysctls", "A node that needs a reboot is drained first")
+	b.WaitForText("Effective on apply: machine.sysctls", "A node that needs a reboot is drained first")
 	takeScreenshots(b, "apply")
 	b.ClickText("Apply machine config to 5 nodes")
 	eventually(t, "all nodes run the settings", func() bool {

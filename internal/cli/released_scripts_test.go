@@ -61,6 +61,7 @@ var reworded = strings.NewReplacer(
 	"API token of the Cloud project: ", "Cloud project API token: ",
 	"password of the Robot", "Robot webservice password",
 	"password of http", "password for http",
+	"In effect:", "Effective on apply:",
 	"Disk of metal-", "Disk for metal-",
 	"Which disk of", "Select the install disk for",
 	"goes on waiting", "keeps waiting",

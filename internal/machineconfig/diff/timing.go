@@ -64,7 +64,7 @@ func (p *Prediction) DescribeTiming(rebooted bool) string {
 		what  string
 		names []string
 	}{
-		{"Takes effect immediately", now},
+		{"Effective on apply", now},
 		{"Takes effect after the next reboot", later},
 		{"Takes effect on Talos install or upgrade, or volume creation", p.ChangesWithEffect(AtInstall)},
 		{"Creates missing Kubernetes objects, but updates or deletes none until `cluster upgrade-k8s` runs", p.ChangesWithEffect(NewObjects)},

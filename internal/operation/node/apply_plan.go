@@ -156,7 +156,7 @@ func (plan *applyPlan) summary() string {
 	case plan.runsWanted:
 		return "The node already runs this config, and keeps it after a reboot."
 	case len(plan.warnings) > 0: // Talos accepts it, but may not act on it
-		return strings.Replace(plan.Prediction.DescribeTiming(plan.reboots), "Takes effect immediately:", "Accepted by Talos:", 1)
+		return strings.Replace(plan.Prediction.DescribeTiming(plan.reboots), "Effective on apply:", "Accepted by Talos:", 1)
 	}
 	return plan.Prediction.DescribeTiming(plan.reboots)
 }

@@ -50,7 +50,7 @@ func checkApplyModes(t *testing.T, l *operationtest.Lab) {
 		}
 	}
 	wantDifferingFields(t, l, name, 1)
-	l.WantLog(t, applyConfig(t, l, "test", name, `{"yes": true}`), "Takes effect immediately: machine.sysctls[\"vm.swappiness\"].")
+	l.WantLog(t, applyConfig(t, l, "test", name, `{"yes": true}`), "Effective on apply: machine.sysctls[\"vm.swappiness\"].")
 	wantDifferingFields(t, l, name, 0)
 	wantOutdatedNodes(t, l, 0)
 	if d := l.ConfigDiff(t); d != "" {
@@ -93,7 +93,7 @@ func checkApplyModes(t *testing.T, l *operationtest.Lab) {
 	l.SetPatch(t, "disks", "apiVersion: v1alpha1\nkind: VolumeConfig\nname: STATE\nencryption: {provider: luks2, keys: [{slot: 0, static: {passphrase: secret-phrase}}]}")
 	l.SetPatch(t, "etcd", "cluster: {etcd: {extraArgs: {quota-backend-bytes: \"2147483648\"}}}")
 	op := applyConfig(t, l, operationtest.CrashActor, name, `{"yes": true, "loseQuorum": true}`)
-	l.WantLog(t, op, "left unchanged on the node: STATE is unencrypted on disk", "is now cordoned", "reachable after the reboot", "Takes effect immediately: cluster.etcd.extraArgs")
+	l.WantLog(t, op, "left unchanged on the node: STATE is unencrypted on disk", "is now cordoned", "reachable after the reboot", "Effective on apply: cluster.etcd.extraArgs")
 	wantPendingReboot(t, l, name, "")
 	if d := l.ConfigDiff(t); !strings.HasPrefix(d, "VolumeConfig STATE") || strings.Contains(d, "etcd") {
 		t.Errorf("it differs in %s", d)
@@ -109,11 +109,11 @@ func checkApplyModes(t *testing.T, l *operationtest.Lab) {
 	}
 	becomes(fleet.Ready, fleet.Broken)
 	l.SetPatch(t, "swap", "machine: {sysctls: {vm.swappiness: \"5\"}}")
-	l.WantLog(t, applyConfig(t, l, "test", name, `{"yes": true}`), "Takes effect immediately: machine.sysctls")
+	l.WantLog(t, applyConfig(t, l, "test", name, `{"yes": true}`), "Effective on apply: machine.sysctls")
 	l.SetPatch(t, "etcd", "cluster: {etcd: {extraArgs: {quota-backend-bytes: \"3221225472\"}}}")
 	refused(`{"yes": true}`, "has no quorum") // etcd runs on it, whatever its recorded state
 	op = applyConfig(t, l, "test", name, `{"yes": true, "loseQuorum": true}`)
-	l.WantLog(t, op, "requested a reboot from Talos", "Takes effect immediately: cluster.etcd.extraArgs")
+	l.WantLog(t, op, "requested a reboot from Talos", "Effective on apply: cluster.etcd.extraArgs")
 	if l.LogContains(t, op.ID, "is now cordoned") {
 		t.Error("a server that is no node was drained")
 	}
