@@ -66,7 +66,7 @@ func checkDefragment(t *testing.T, l *operationtest.Lab) {
 		t.Fatal(err)
 	}
 	l.WaitSuccessAfterCrashes(t, op.ID)
-	if !l.LogContains(t, op.ID, "control-plane-3 is done") || !l.LogContains(t, op.ID, "etcd disarm prod") {
+	if !l.LogContains(t, op.ID, "defragmented control-plane-3") || !l.LogContains(t, op.ID, "etcd disarm prod") {
 		t.Error("nobody says what became of the full member, and what is next")
 	}
 	for _, m := range l.EtcdStatus(t).Members {
@@ -95,9 +95,9 @@ func checkRemoveDeadMember(t *testing.T, l *operationtest.Lab) {
 
 	m.CutPower()
 	_, err = l.Ops.Etcd.ForfeitLeadership(t.Context(), "test", "prod", "")
-	operationtest.WantError(t, "the leadership with a member off", err, "control-plane-2 does not run", "etcd status prod")
+	operationtest.WantError(t, "the leadership with a member off", err, "control-plane-2 is not running", "etcd status prod")
 	_, err = l.Ops.Start(t.Context(), "test", verb.Defragment.Kind, "prod", []byte(`{"always": true}`))
-	operationtest.WantError(t, "a defragmentation with a member off", err, "control-plane-2 does not run", "etcd status prod")
+	operationtest.WantError(t, "a defragmentation with a member off", err, "control-plane-2 is not running", "etcd status prod")
 	if got := strings.Join(l.EtcdStatus(t).Problems(), " "); !strings.Contains(got, "talos-manager etcd remove prod control-plane-2") {
 		t.Errorf("a dead member: %q", got)
 	}
@@ -146,7 +146,7 @@ func checkRenewStuckLearner(t *testing.T, l *operationtest.Lab) {
 	m.SetFaults(func(f *world.Faults) { f.EtcdStaysLearner = 1 })
 	m.PowerOn()
 	op := startRenew(t, l)
-	for n := 0; !strings.Contains(op.WaitingFor, "vote"); n++ {
+	for n := 0; !strings.Contains(op.WaitingFor, "non-voting"); n++ {
 		if time.Sleep(100 * time.Millisecond); n > 600 || op.State.IsFinal() {
 			l.LogOperation(t, op)
 			t.Fatalf("it is %s, and waits for %q", op.State, op.WaitingFor)
@@ -222,7 +222,7 @@ func TestEtcdProblemsNameTheCommandThatFixesThem(t *testing.T) {
 		{"nobody answers", nil, "no control plane reports the state of etcd", []string{"no control plane reports"}},
 		{"a split", []etcd.Member{member("a", "b"), member("b", "a")}, "", []string{"control planes list different members"}},
 		{"a dead one", []etcd.Member{member("a"), member("b"), off}, "", []string{"c is not running (no answer in time). If its server is permanently lost: talos-manager etcd remove"}},
-		{"no quorum", []etcd.Member{member("a"), off}, "etcd: no leader", []string{"there is no quorum: 1 of 2 members run, 2 are needed", "c is not running"}},
+		{"no quorum", []etcd.Member{member("a"), off}, "etcd: no leader", []string{"there is no quorum: 1 of 2 members are running, 2 are needed", "c is not running"}},
 	} {
 		view := etcd.View{Members: tc.members, Problem: tc.broken}
 		got := etcd.Status{View: view, Health: health.ClusterReport{Members: tc.members}.EtcdHealth()}.Problems()

@@ -212,10 +212,10 @@ url: tcp://192.0.2.7:5044/' WHERE id = 2`,
 	wantNotes(t, ok(l.run(t, false))(t),
 		"cluster short-tag is not imported: its secrets cannot be decrypted",
 		"cluster broken is not imported: ",
-		`schematic "Cloud (gVisor)" is called cloud-gvisor`,
+		`schematic "Cloud (gVisor)" is renamed to cloud-gvisor`,
 		"config staging-alt: patch all is migrated for Talos v1.14.1; this now belongs in a schematic: cpufreq.default_governor=performance",
 		"config cloud: patch all-documents is disabled",
-		"server worker-2 is only a draft, and its node is not adopted: its machine config is refused: ",
+		"server worker-2 is only a draft, and its node is not adopted: its machine config is rejected: ",
 		"server database-1: its EPHEMERAL disk is now wwid:naa.5000cca29ad1f3c3",
 		"server worker-1 has 2 machine configs",
 		"server control-plane-3 is left unassigned: it has a machine config, but its cluster no longer exists",
@@ -276,7 +276,7 @@ func TestAnImportLeavesWhatIsHere(t *testing.T) {
 	})
 
 	wantNotes(t, ok(l.run(t, false))(t),
-		`config "dedicated" is called dedicated-2`,
+		`config "dedicated" is renamed to dedicated-2`,
 		"cluster staging is not imported: another cluster has that name",
 		"the nodes of cluster production are not adopted, because rule worker would change them immediately",
 	)

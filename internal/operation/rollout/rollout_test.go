@@ -169,7 +169,7 @@ func TestARollOutRejectsAnInvalidSelection(t *testing.T) {
 		for options, words := range map[string][2]string{
 			`{"nodes": "worker-9"}`:      {"has no node worker-9", "cluster show prod"},
 			`{"nodes": "role=boss"}`:     {`unknown role "boss"`, "role=worker"},
-			`{"nodes": "location=mars"}`: {"no node of cluster prod is location=mars", "cluster show prod"},
+			`{"nodes": "location=mars"}`: {"no node of cluster prod matches location=mars", "cluster show prod"},
 			`{"atOnce": "0"}`:            {`"0" is not a valid value`, "20%"},
 		} {
 			_, err := l.Ops.Start(t.Context(), "test", verb.RebootCluster.Kind, "prod", []byte(options))

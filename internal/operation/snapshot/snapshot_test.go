@@ -75,7 +75,7 @@ func TestCorruptSnapshotsAreRejected(t *testing.T) {
 		{"nothing", nil, "it is empty"},
 		{"a text", []byte("hello"), "truncated, or in another format"},
 		{"a text of the right size", bytes.Repeat([]byte("x"), 4096), "not an etcd database"},
-		{"the end is missing", whole[:len(whole)-100], "cut short"},
+		{"the end is missing", whole[:len(whole)-100], "truncated"},
 		{"pages are missing", plain[:3*4096], "truncated: it has 3 of"},
 		{"a byte is another one", changed, "its checksum"},
 	} {
