@@ -83,7 +83,7 @@ func TestEveryUnsuccessfulResponseIsAnError(t *testing.T) {
 	}
 
 	_, err := newTestClient(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "<html>") }).Version(t.Context())
-	if err == nil || !strings.Contains(err.Error(), "the answer is not what this client knows") {
+	if err == nil || !strings.Contains(err.Error(), "unexpected response") {
 		t.Errorf("a page instead of JSON: %v", err)
 	}
 }
@@ -201,8 +201,8 @@ func TestAWrongSchemeIsReported(t *testing.T) {
 	defer plain.Close()
 	defer tls.Close()
 	for address, want := range map[string]string{
-		"https" + strings.TrimPrefix(plain.URL, "http"): "speaks HTTP, not HTTPS",
-		"http" + strings.TrimPrefix(tls.URL, "https"):   "speaks HTTPS, not HTTP",
+		"https" + strings.TrimPrefix(plain.URL, "http"): "serves HTTP, not HTTPS",
+		"http" + strings.TrimPrefix(tls.URL, "https"):   "serves HTTPS, not HTTP",
 	} {
 		c, err := New(Options{URL: address})
 		if err != nil {
@@ -210,7 +210,7 @@ func TestAWrongSchemeIsReported(t *testing.T) {
 		}
 		_, err = c.Version(t.Context())
 		var e *Error
-		if !errors.As(err, &e) || e.Kind != Invalid || !strings.Contains(e.Message, want) || !strings.Contains(e.Hint, "write http") {
+		if !errors.As(err, &e) || e.Kind != Invalid || !strings.Contains(e.Message, want) || !strings.Contains(e.Hint, "use http") {
 			t.Errorf("%s: %+v", address, err)
 		}
 	}

@@ -7,7 +7,7 @@
 # Environment: LISTEN.
 #listen: :8080
 
-# Public address of the manager, like https://talos-manager.example.com; https:// is the default. Empty: the manager sends servers their machine configs.
+# Public URL of the manager, like https://talos-manager.example.com; https:// is the default. Empty: machine configs are pushed to servers.
 # Environment: HOST.
 #host: ""
 
@@ -23,23 +23,23 @@
 # Environment: ACME_EMAIL.
 #acme-email: ""
 
-# Directory URL of another ACME certificate authority.
+# Directory URL of the ACME CA.
 # Environment: ACME_URL.
 #acme-url: https://acme-v02.api.letsencrypt.org/directory
 
-# Key ID of your account at a certificate authority that requires an external account binding.
+# Key ID for a CA that requires external account binding (EAB).
 # Environment: ACME_EAB_KEY_ID.
 #acme-eab-key-id: ""
 
-# HMAC key for acme-eab-key-id, in base64 as the certificate authority shows it.
+# Base64 HMAC key for acme-eab-key-id, as provided by the CA.
 # Environment: ACME_EAB_HMAC_KEY. Secret: better there than here.
 #acme-eab-hmac-key: ""
 
-# Addresses or networks of your own proxies, comma-separated: their X-Forwarded-For is trusted.
+# Addresses or CIDRs of proxies whose X-Forwarded-For is trusted, comma-separated.
 # Environment: TRUSTED_PROXIES.
 #trusted-proxies: ""
 
-# Address of the KMS that unlocks encrypted disks of servers, like :4050; empty: disabled.
+# Listen address of the KMS that unlocks encrypted disks, like :4050; empty: disabled.
 # Environment: KMS_LISTEN.
 #kms-listen: ""
 
@@ -51,19 +51,19 @@
 # Environment: NODE_LOGS_LISTEN.
 #node-logs-listen: ""
 
-# Further addresses or networks that may send logs, comma-separated, like 10.0.0.0/8; empty: only known servers.
+# Additional addresses or CIDRs that may send logs, comma-separated, like 10.0.0.0/8; empty: only known servers.
 # Environment: NODE_LOGS_FROM.
 #node-logs-from: ""
 
-# Space for node logs in data-dir/logs; when it is full, the node that uses the most loses its oldest logs.
+# Size limit for node logs in data-dir/logs; when full, the oldest logs of the node that uses the most are deleted.
 # Environment: NODE_LOGS_SIZE.
 #node-logs-size: 5GB
 
-# How long to keep the logs of nodes.
+# How long to keep node logs.
 # Environment: NODE_LOGS_KEEP.
 #node-logs-keep: 336h
 
-# Where to forward node logs: http://LOKI:3100, tcp://HOST:PORT (as Talos sends them), syslog+tcp://HOST:601 or syslog+udp://HOST:514; empty: nowhere.
+# Where to forward node logs: http://LOKI:3100, tcp://HOST:PORT (Talos format), syslog+tcp://HOST:601 or syslog+udp://HOST:514; empty: disabled.
 # Environment: NODE_LOGS_FORWARD. Secret: better there than here.
 #node-logs-forward: ""
 
@@ -71,47 +71,47 @@
 # Environment: MIRROR_LISTEN.
 #mirror-listen: ""
 
-# Registries to cache, comma-separated; write NAME=URL for a registry at another address.
+# Registries to cache, comma-separated; use NAME=URL to override a registry's URL.
 # Environment: MIRROR_REGISTRIES.
 #mirror-registries: docker.io,ghcr.io,gcr.io,quay.io,registry.k8s.io,factory.talos.dev
 
-# File with registry logins, like the config.json that docker login writes; empty: none.
+# File with registry credentials, like the config.json from docker login; empty: none.
 # Environment: MIRROR_LOGINS.
 #mirror-logins: ""
 
-# Further addresses or networks that may pull images, comma-separated, like 10.0.0.0/8; empty: only known nodes.
+# Additional addresses or CIDRs that may pull images, comma-separated, like 10.0.0.0/8; empty: only known nodes.
 # Environment: MIRROR_FROM.
 #mirror-from: ""
 
-# Space for container images in data-dir/mirror; when it is full, the least recently used are deleted.
+# Size limit of the registry cache in data-dir/mirror; the least recently used images are evicted.
 # Environment: MIRROR_SIZE.
 #mirror-size: 20GB
 
-# SMTP server for e-mail alerts: smtp://USER:PASSWORD@HOST:587, or smtps://…:465; empty: no e-mail is sent.
+# SMTP server for email alerts: smtp://USER:PASSWORD@HOST:587, or smtps://…:465; empty: disabled.
 # Environment: MAIL_SERVER. Secret: better there than here.
 #mail-server: ""
 
-# Sender address of e-mail alerts, like talos-manager@example.com.
+# Sender address for email alerts, like talos-manager@example.com.
 # Environment: MAIL_FROM.
 #mail-from: ""
 
-# Folder for the SQLite database, the encryption key, the password, node logs and caches.
+# Directory for the SQLite database, encryption key, password, node logs and caches.
 # Environment: DATA_DIR.
 #data-dir: talos-manager-data
 
-# Address of Postgres: postgres://USER:PASSWORD@HOST:5432/DATABASE; empty: SQLite.
+# Postgres URL: postgres://USER:PASSWORD@HOST:5432/DATABASE; empty: SQLite.
 # Environment: DATABASE_URL. Secret: better there than here.
 #database-url: ""
 
-# Kind of database, sqlite or postgresql; empty: postgresql if database-url is set.
+# Database type, sqlite or postgresql; empty: postgresql if database-url is set.
 # Environment: DB_ADAPTER.
 #db-adapter: ""
 
-# Encryption key for the secrets in the database: 32 bytes in hex or base64; needed with Postgres; empty: a file in data-dir, created at the first start.
+# Encryption key for secrets in the database: 32 bytes in hex or base64; required with Postgres; empty: a file in data-dir, created on first start.
 # Environment: SEAL_KEY. Secret: better there than here.
 #seal-key: ""
 
-# File with the encryption key, instead of seal.key in data-dir; it is read again when it changes.
+# File with the encryption key, instead of seal.key in data-dir; reloaded when it changes.
 # Environment: SEAL_KEY_FILE.
 #seal-key-file: ""
 
@@ -119,7 +119,7 @@
 # Environment: SEAL_KEY_COMMAND.
 #seal-key-command: ""
 
-# Folder for daily backups of the database; empty: no backups.
+# Directory for daily database backups; empty: no backups.
 # Environment: BACKUP_DIR.
 #backup-dir: ""
 
@@ -131,31 +131,31 @@
 # Environment: BACKUP_RECIPIENT.
 #backup-recipient: ""
 
-# Private SSH key (PEM) for rescue systems; empty: an Ed25519 key is created at the first start.
+# Private SSH key (PEM) for rescue systems; empty: an Ed25519 key is generated on first start.
 # Environment: SSH_PRIVATE_KEY. Secret: better there than here.
 #ssh-private-key: ""
 
-# Password of the web page and the API; empty: one is created in data-dir at the first start.
+# Password for the console and the API; empty: generated in data-dir on first start.
 # Environment: BASIC_AUTH_PASSWORD. Secret: better there than here.
 #password: ""
 
-# Issuer of your OpenID Connect provider, exactly as it calls itself; needs host. Empty: no single sign-on.
+# Exact issuer URL of your OpenID Connect provider, for single sign-on (SSO); requires host. Empty: disabled.
 # Environment: OIDC_ISSUER.
 #oidc-issuer: ""
 
-# Client ID of the manager at that provider; the redirect address is HOST/login/oidc/callback.
+# OIDC client ID; the redirect URI is HOST/login/oidc/callback.
 # Environment: OIDC_CLIENT_ID.
 #oidc-client-id: ""
 
-# Secret of that client; empty: a public client.
+# OIDC client secret; empty: a public client.
 # Environment: OIDC_CLIENT_SECRET. Secret: better there than here.
 #oidc-client-secret: ""
 
-# Claim that has a person's groups.
+# Claim that lists a user's groups.
 # Environment: OIDC_GROUPS_CLAIM.
 #oidc-groups-claim: groups
 
-# Scopes to ask for, comma-separated; empty: openid, profile and email, and offline_access and groups if the provider offers them.
+# Scopes to request, comma-separated; empty: openid, profile and email, plus offline_access and groups if supported.
 # Environment: OIDC_SCOPES.
 #oidc-scopes: ""
 
@@ -163,15 +163,15 @@
 # Environment: OIDC_CONSENT.
 #oidc-consent: auto
 
-# Only people with a verified e-mail address of this domain may log in; for Google, only people of this Workspace.
+# Allow only users with a verified email address in this domain; for Google, only users of this Workspace.
 # Environment: OIDC_DOMAIN.
 #oidc-domain: ""
 
-# Token of a Cloud project, to add an account at the start.
+# API token of a Cloud project, to add an account at startup.
 # Environment: HETZNER_CLOUD_API_TOKEN. Secret: better there than here.
 #hetzner-cloud-api-token: ""
 
-# User of the Robot webservice, to add an account at the start.
+# Robot webservice user, to add an account at startup.
 # Environment: HETZNER_WEBSERVICE_USER.
 #hetzner-webservice-user: ""
 
@@ -179,35 +179,35 @@
 # Environment: HETZNER_WEBSERVICE_PASSWORD. Secret: better there than here.
 #hetzner-webservice-password: ""
 
-# Image for amd64 servers, instead of the one from the image factory.
+# Image for amd64 servers, instead of the one from the Image Factory.
 # Environment: TALOS_AMD64_IMAGE_URL.
 #talos-amd64-image-url: ""
 
-# Image for arm64 servers, instead of the one from the image factory.
+# Image for arm64 servers, instead of the one from the Image Factory.
 # Environment: TALOS_ARM64_IMAGE_URL.
 #talos-arm64-image-url: ""
 
-# Whether servers get images from the manager, which downloads each once: yes or no. Needs a host that servers reach.
+# Serve images from the manager, which downloads each once: yes or no. Servers must be able to reach host.
 # Environment: IMAGE_VIA_MANAGER.
 #image-via-manager: no
 
-# Space for images in data-dir/images; when it is full, the least recently used are deleted.
+# Size limit for images in data-dir/images; the least recently used are evicted.
 # Environment: IMAGE_CACHE_SIZE.
 #image-cache-size: 5GB
 
-# Base address of the Robot webservice.
+# Base URL of the Robot webservice.
 # Environment: ROBOT_URL.
 #robot-url: https://robot-ws.your-server.de
 
-# Base address of the Cloud API.
+# Base URL of the Cloud API.
 # Environment: HCLOUD_ENDPOINT.
 #cloud-url: https://api.hetzner.cloud/v1
 
-# Base address of the Talos image factory.
+# Base URL of the Talos Image Factory.
 # Environment: FACTORY_URL.
 #factory-url: https://factory.talos.dev
 
-# How often to read the servers of the accounts.
+# How often to sync servers from the accounts.
 # Environment: SYNC_EVERY.
 #sync-every: 10m
 
@@ -215,11 +215,11 @@
 # Environment: LOOK_EVERY.
 #look-every: 30s
 
-# Port of SSH in the rescue system; only a simulator needs another one.
+# SSH port of the rescue system; change it only for a simulator.
 # Environment: RESCUE_SSH_PORT.
 #rescue-ssh-port: 22
 
-# Divides waiting times, but leaves timeouts at least 30s; only a simulator with a faster clock needs more than 1.
+# Divisor for wait times; timeouts stay at least 30s. Change it only for a simulator with a faster clock.
 # Environment: PACE.
 #pace: 1
 
@@ -227,15 +227,15 @@
 # Environment: HISTORY_KEEP.
 #history-keep: 8760h
 
-# How many events and how many operations to keep at most.
+# Maximum number of events, and of operations, to keep.
 # Environment: HISTORY_MOST.
 #history-most: 100000
 
-# Address that gets each entry of the audit log as JSON, like https://USER:PASSWORD@HOST/PATH; empty: none.
+# URL that receives each audit log entry as JSON, like https://USER:PASSWORD@HOST/PATH; empty: none.
 # Environment: AUDIT_WEBHOOK. Secret: better there than here.
 #audit-webhook: ""
 
-# Syslog server that gets each entry of the audit log: syslog+tls://HOST:6514 or syslog+tcp://HOST:601; empty: none.
+# Syslog server that receives each audit log entry: syslog+tls://HOST:6514 or syslog+tcp://HOST:601; empty: none.
 # Environment: AUDIT_SYSLOG.
 #audit-syslog: ""
 
@@ -247,6 +247,6 @@
 # Environment: LOG_FORMAT.
 #log-format: text
 
-# How much to log: debug, info, warn or error.
+# Log level: debug, info, warn or error.
 # Environment: LOG_LEVEL.
 #log-level: info

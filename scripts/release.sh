@@ -39,8 +39,8 @@ Installed-Size: $(du -sk "$root" | cut -f 1)
 Recommends: ca-certificates
 Homepage: https://github.com/talos-manager/talos-manager
 Description: provisions and manages Talos Linux clusters on Hetzner
- It installs, upgrades, repairs and backs up Kubernetes clusters of Talos Linux
- on Hetzner's dedicated and cloud servers: web page, REST API and command line.
+ It installs, upgrades, repairs and backs up Talos Linux Kubernetes clusters
+ on Hetzner dedicated and Cloud servers, with a web console, REST API and CLI.
 END
 	dpkg-deb --root-owner-group -Zgzip --build "$root" "$dist/talos-manager_${number}_$architecture.deb" >/dev/null
 }

@@ -63,7 +63,7 @@ func TestAnExtensionIsFoundByIDDigestAndName(t *testing.T) {
 		_, err := s.Extension(ctx, "helo")
 		wantError(t, err, fleet.NotFound, "did you mean hello?")
 		_, err = s.OpenExtension(ctx, older.Digest, fleet.ARM64)
-		wantError(t, err, fleet.NotFound, "no programs for arm64")
+		wantError(t, err, fleet.NotFound, "no binaries for arm64")
 	})
 }
 
@@ -159,7 +159,7 @@ func TestAServerRunsItsOwnExtensionsAndItsClusters(t *testing.T) {
 			}
 		}
 
-		wantError(t, s.SetExtension(ctx, fleet.ScopeServer, v.ID, v1.Digest), fleet.Refused, "belongs to no cluster")
+		wantError(t, s.SetExtension(ctx, fleet.ScopeServer, v.ID, v1.Digest), fleet.Refused, "is not in a cluster")
 		wantError(t, s.SetExtension(ctx, fleet.ScopeCluster, prod.ID, "0123"), fleet.NotFound, "no extension")
 		assign(prod, fleet.Worker)
 		for _, e := range []fleet.Extension{v2, v1, agent} {

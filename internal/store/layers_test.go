@@ -34,7 +34,7 @@ func TestTheFirstSaveOfALayerIsNotReplacedUnseen(t *testing.T) {
 		must(saveClusterLayer(t, s, store.VerbDraft, base, "draft"))(t)
 		first := must(saveClusterLayer(t, s, store.VerbSave, base, "one"))(t)
 		_, err := saveClusterLayer(t, s, store.VerbSave, base, "two")
-		wantError(t, err, fleet.Conflict, "meanwhile")
+		wantError(t, err, fleet.Conflict, "concurrently")
 		must(saveClusterLayer(t, s, store.VerbSave, store.BaseRevision(first), "two"))(t)
 		must(saveClusterLayer(t, s, store.VerbSave, "", "three"))(t) // whatever is in effect
 	})
@@ -59,7 +59,7 @@ func TestALayerKeepsEveryRevisionAndADraftBeside(t *testing.T) {
 		}
 		must(saveClusterLayer(t, s, store.VerbSave, "", "two"))(t) // no change, no revision
 		_, err := saveClusterLayer(t, s, store.VerbSave, one.Draft, "three")
-		wantError(t, err, fleet.Conflict, "meanwhile")
+		wantError(t, err, fleet.Conflict, "concurrently")
 		again := must(saveClusterLayer(t, s, store.VerbDraft, one.Draft, "three"))(t) // a draft may be based on the draft
 		if again.DraftBase != two.Revision {
 			t.Errorf("a new draft: %+v", again)

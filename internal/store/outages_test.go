@@ -37,7 +37,7 @@ func fillDisk(t *testing.T, s *store.Store, c workflow.Claim) (written int64, er
 
 func checkDiskFullError(t *testing.T, s *store.Store, id string, written int64, err error) {
 	t.Helper()
-	wantError(t, err, fleet.Unavailable, "disk full", store.FileName, "make room")
+	wantError(t, err, fleet.Unavailable, "disk full", store.FileName, "free up disk space")
 	op := must(s.Operation(t.Context(), id))(t) // reads still work
 	lines := must(s.OperationLog(t.Context(), id, 0, 0))(t)
 	if op.Done != written || int64(len(lines)) != written {
@@ -126,7 +126,7 @@ func TestPostgresRestartedUnderLoad(t *testing.T) {
 	if err := server.Stop(); err != nil {
 		t.Fatal(err)
 	}
-	wantError(t, <-refused, fleet.Unavailable, "does not answer", "by itself")
+	wantError(t, <-refused, fleet.Unavailable, "is unreachable", "automatically")
 	wantError(t, s.Ping(t.Context()), fleet.Unavailable)
 
 	if err := server.Start(); err != nil {

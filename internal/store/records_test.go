@@ -213,7 +213,7 @@ func TestConfigsKeepEveryRevision(t *testing.T) {
 			t.Errorf("revision %s after %s", second.Revision, first.Revision)
 		}
 		_, err := updateConfig(ctx, s, change, "eve") // still based on the first
-		wantError(t, err, fleet.Conflict, "meanwhile")
+		wantError(t, err, fleet.Conflict, "concurrently")
 		same := must(updateConfig(ctx, s, second, "carol"))(t)
 		back := second
 		back.SetPatchText(fleet.PatchAll, "a: 1")

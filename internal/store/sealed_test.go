@@ -114,7 +114,7 @@ func TestSecretMovedToAnotherRecordDoesNotOpen(t *testing.T) {
 		a, b := mustAccount(t, s, "a"), mustAccount(t, s, "b")
 		execSQL(t, s, `UPDATE accounts SET token = (SELECT token FROM accounts WHERE id = '`+a.ID+`') WHERE id = '`+b.ID+`'`)
 		_, err := s.Account(t.Context(), "b")
-		wantError(t, err, fleet.Internal, "accounts/token/"+b.ID, "another place")
+		wantError(t, err, fleet.Internal, "accounts/token/"+b.ID, "another record")
 	})
 }
 

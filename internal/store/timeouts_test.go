@@ -54,7 +54,7 @@ func TestSilentConnectionsAreGivenUp(t *testing.T) {
 	silence(0)
 
 	begun := time.Now()
-	wantError(t, s.SetSetting(t.Context(), "a", "b"), fleet.Unavailable, "does not answer")
+	wantError(t, s.SetSetting(t.Context(), "a", "b"), fleet.Unavailable, "is unreachable")
 	if took := time.Since(begun); took > 17*time.Second {
 		t.Errorf("it was said after %s", took)
 	}

@@ -152,7 +152,7 @@ func TestAWaitThatTakesTooLongFailsWithItsReason(t *testing.T) {
 			}),
 		)})
 		op := workflowtest.Await(t, l.journal, enqueue(t, e, workflow.Request{Kind: "boot"}), raceSlowdown*5*time.Second, workflowtest.IsFinal)
-		if op.State != fleet.Failed || op.Error != "waited 100 ms for rescue system to answer SSH" || op.Hint != "look at the console" {
+		if op.State != fleet.Failed || op.Error != "timed out after 100 ms waiting for rescue system to answer SSH" || op.Hint != "look at the console" {
 			t.Errorf("operation is %s: %q (%s)", op.State, op.Error, op.Hint)
 		}
 	})
@@ -243,7 +243,7 @@ func TestErrorsAreRetriedOrFailByTheirKind(t *testing.T) {
 			{"a permanent kind inside Retry is tried again", func(time.Time) error {
 				return workflow.Retry(fleet.Errorf(fleet.NotFound, "not yet"), 10*time.Millisecond)
 			}, 3, fleet.Failed, ""},
-			{"a panic is a bug: permanent", func(time.Time) error { panic("boom") }, 1, fleet.Failed, "its log has the details; please report it"},
+			{"a panic is a bug: permanent", func(time.Time) error { panic("boom") }, 1, fleet.Failed, "see the manager's log for details, and report this bug"},
 		}
 		var kinds []workflow.Kind
 		for i, c := range cases {

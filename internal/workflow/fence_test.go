@@ -66,7 +66,7 @@ func TestAPausedReplicaIsFencedAndItsStepNotCompletedTwice(t *testing.T) {
 		if err != nil || !slices.Equal(after.Steps, op.Steps) || after.Steps[0].Attempts != 2 {
 			t.Errorf("steps are %+v, before the late write they were %+v (%v)", after.Steps, op.Steps, err)
 		}
-		if got := l.logLines(t, id); len(got) != 1 || !strings.Contains(got[0], "the manager that ran it stopped without a message") {
+		if got := l.logLines(t, id); len(got) != 1 || !strings.Contains(got[0], "the manager that ran it stopped unexpectedly") {
 			t.Errorf("log is %q", got)
 		}
 	})
@@ -137,7 +137,7 @@ func TestAStepsContextEndsBeforeTheLease(t *testing.T) {
 		if got := tr.all(); !slices.Equal(got, []string{"enter", "leave", "enter", "leave"}) {
 			t.Errorf("two replicas were in one step: %q", got)
 		}
-		if op.State != fleet.Failed || !strings.HasPrefix(op.Error, "not done within ") {
+		if op.State != fleet.Failed || !strings.HasPrefix(op.Error, "timed out after ") {
 			t.Errorf("operation is %s: %q", op.State, op.Error)
 		}
 	})

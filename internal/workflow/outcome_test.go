@@ -106,7 +106,7 @@ func TestDecide(t *testing.T) {
 		},
 		{
 			reason: "a used-up budget waits and is no failure", err: fmt.Errorf("reset: %w", &provider.BudgetError{Until: now.Add(time.Hour)}),
-			memo: stepState{Errors: 2, WaitingSince: now.Add(-time.Minute), TimeoutSince: now}, state: fleet.Waiting, after: time.Hour, what: "the rate budget to come back",
+			memo: stepState{Errors: 2, WaitingSince: now.Add(-time.Minute), TimeoutSince: now}, state: fleet.Waiting, after: time.Hour, what: "the rate limit to reset",
 			then: stepState{WaitingSince: now.Add(time.Hour - time.Minute), TimeoutSince: now.Add(time.Hour)},
 		},
 		{
@@ -163,7 +163,7 @@ func TestTheTextOfAWaitThatTookTooLong(t *testing.T) {
 	now := time.Now()
 	out := retryPolicy{}.decide(Wait("rescue system to answer SSH", time.Second).WithTimeout(10*time.Minute).
 		WithNote("To end it, cancel this").WithCause(fleet.Cause{Code: fleet.CodeRescueUnreachable}).WithHint("look, then %s", fleet.Command("operation retry", "o1")), stepState{TimeoutSince: now.Add(-time.Hour)}, now)
-	if got, want := out.err.Error(), "waited 10 min for rescue system to answer SSH"; got != want || out.hint != "look, then talos-manager operation retry o1" {
+	if got, want := out.err.Error(), "timed out after 10 min waiting for rescue system to answer SSH"; got != want || out.hint != "look, then talos-manager operation retry o1" {
 		t.Errorf("got %q (%s), want %q", got, out.hint, want)
 	}
 	if c := out.cause; c.Code != fleet.CodeRescueUnreachable || len(c.Remedies) != 1 || c.Remedies[0].Target != "o1" {

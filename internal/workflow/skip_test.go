@@ -241,14 +241,14 @@ func TestWhatMayNotBeSkippedIsRefused(t *testing.T) {
 			text            string
 		}{
 			{"a step that keeps something safe", "bound", "wipe", workflowtest.InState(fleet.Waiting), fleet.Refused, `step "wipe" cannot be skipped`},
-			{"another step than the one it stands at", "waits", "arrive", workflowtest.InState(fleet.Waiting), fleet.Conflict, `does not stand at step "arrive", but at "waits"`},
-			{"no step", "waits", "", workflowtest.InState(fleet.Waiting), fleet.Conflict, "does not stand at"},
-			{"a question", "asks", "asks", workflowtest.InState(fleet.Asking), fleet.Conflict, "asks a question"},
-			{"an operation that ended well", "ends", "ends", workflowtest.InState(fleet.Succeeded), fleet.Conflict, "over already: succeeded"},
+			{"another step than the one it stands at", "waits", "arrive", workflowtest.InState(fleet.Waiting), fleet.Conflict, `is not at step "arrive", but at "waits"`},
+			{"no step", "waits", "", workflowtest.InState(fleet.Waiting), fleet.Conflict, "is not at"},
+			{"a question", "asks", "asks", workflowtest.InState(fleet.Asking), fleet.Conflict, "needs input"},
+			{"an operation that ended well", "ends", "ends", workflowtest.InState(fleet.Succeeded), fleet.Conflict, "already finished: succeeded"},
 			{"a clean-up", "tidies", "tidies", func(op fleet.Operation) bool {
 				return op.WaitingFor == "its clean-up" && time.Until(op.WaitUntil) > time.Minute
-			}, fleet.Conflict, "is being stopped"},
-			{"a step that has only begun", "runs", "runs", func(op fleet.Operation) bool { return op.Step == "runs" && len(begun) == 1 }, fleet.Conflict, "has only begun"},
+			}, fleet.Conflict, "is stopping"},
+			{"a step that has only begun", "runs", "runs", func(op fleet.Operation) bool { return op.Step == "runs" && len(begun) == 1 }, fleet.Conflict, "has just started"},
 		} {
 			id := enqueue(t, e, workflow.Request{Kind: c.kind})
 			before := workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, c.when)

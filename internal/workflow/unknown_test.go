@@ -15,7 +15,7 @@ import (
 
 // isDeferred reports whether op waits for a replica that knows it.
 func isDeferred(op fleet.Operation) bool {
-	return op.State == fleet.Waiting && strings.Contains(op.WaitingFor, "knows this operation")
+	return op.State == fleet.Waiting && strings.Contains(op.WaitingFor, "supports this operation")
 }
 
 // An older release neither fails nor cancels an operation that it does not know, because it could not release its resources.
@@ -104,7 +104,7 @@ func TestAnOperationUnknownToAllReplicasFails(t *testing.T) {
 			if op := workflowtest.Await(t, l.journal, id, 2*time.Minute, workflowtest.IsFinal); op.State != want {
 				t.Errorf("it is %s, want %s", op.State, want)
 			}
-			if log := strings.Join(l.logLines(t, id), "\n"); !strings.Contains(log, "this version knows no operation gone") {
+			if log := strings.Join(l.logLines(t, id), "\n"); !strings.Contains(log, "this version does not support operation gone") {
 				t.Errorf("its log is %s", log)
 			}
 			for _, e := range now {

@@ -47,7 +47,7 @@ func TestLimitsOfAPatch(t *testing.T) {
 		{"a long list", strings.Repeat("- a\n", 50_000), "more than 50000 keys and values"},
 		{"a long list in a text", "a: |\n " + strings.Repeat("a,", 200_000), ""},
 		{"many documents", strings.Repeat("---\n", 1001), "more than 1000 documents"},
-		{"many deeply indented lines", nested(99, `"`+strings.Repeat(`\n`, 50_000)+`"`), "with their indentation"},
+		{"many deeply indented lines", nested(99, `"`+strings.Repeat(`\n`, 50_000)+`"`), "including indentation"},
 	} {
 		_, err := Parse(c.text, Patch)
 		refused := AsLimit(err) != nil && AsLimit(err).Hint != ""

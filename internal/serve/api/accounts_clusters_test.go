@@ -65,7 +65,7 @@ func TestSecretsAreReplacedWhileNoMachineHasThem(t *testing.T) {
 	}
 	l.must(l.app.Store.MarkBootstrapped(t.Context(), c.ID, time.Now()))
 	_, err = l.ReplaceSecrets(t.Context(), "prod", l.secrets())
-	l.assertError(err, client.Refused, 412, "it runs already", "cluster create NAME --endpoint https://HOST:6443 --secrets")
+	l.assertError(err, client.Refused, 412, "it is already running", "cluster create NAME --endpoint https://HOST:6443 --secrets")
 }
 
 func TestServersAreFilteredByLocationAndProblem(t *testing.T) {

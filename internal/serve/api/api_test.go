@@ -56,7 +56,7 @@ func TestAllErrorsHaveTheSameShape(t *testing.T) {
 		message                 string
 	}{
 		{"there is no such route", "GET", "/api/v1/nonsense", "", 404, client.NotFound, "no route /api/v1/nonsense"},
-		{"the route takes another method", "DELETE", "/api/v1/servers", "", 405, client.Invalid, "DELETE cannot be done to"},
+		{"the route takes another method", "DELETE", "/api/v1/servers", "", 405, client.Invalid, "DELETE is not allowed for"},
 		{"there is no such record", "GET", "/api/v1/servers/nobody", "", 404, client.NotFound, "nobody"},
 		{"a field is missing", "POST", "/api/v1/tokens", `{}`, 422, client.Invalid, "name"},
 		{"a field has the wrong type", "POST", "/api/v1/tokens", `{"name":7}`, 422, client.Invalid, "name: expected string"},

@@ -13,8 +13,8 @@ func TestServersAndClustersReportTheirCondition(t *testing.T) {
 	l.addClusterWithControlPlane()
 	s, err := l.Server(t.Context(), "worker-1")
 	l.must(err)
-	l.must(l.app.Store.SetStateWithReason(t.Context(), s.ID, fleet.Known, fleet.Unhealthy, "it is switched off"))
-	if s, err = l.Server(t.Context(), "worker-1"); err != nil || s.State != "unhealthy" || s.Condition.Word != "Not Ready" || s.Condition.Why != "It is switched off" || s.Condition.Since.IsZero() {
+	l.must(l.app.Store.SetStateWithReason(t.Context(), s.ID, fleet.Known, fleet.Unhealthy, "it is powered off"))
+	if s, err = l.Server(t.Context(), "worker-1"); err != nil || s.State != "unhealthy" || s.Condition.Word != "Not Ready" || s.Condition.Why != "It is powered off" || s.Condition.Since.IsZero() {
 		t.Errorf("server %+v, condition %+v, %v", s, s.Condition, err)
 	}
 	for code, want := range map[string]int{"not-ready": 1, "ready": 0, "not-ready,free,not-installed": 4} {
@@ -38,7 +38,7 @@ func TestServersAndClustersReportTheirCondition(t *testing.T) {
 	}))
 	c, err := l.Cluster(t.Context(), id)
 	l.must(err)
-	if c.Condition.Code != "no-quorum" || c.Condition.Why != "1 of 2 members of etcd run, 2 are needed" || !c.Condition.Since.Equal(at) {
+	if c.Condition.Code != "no-quorum" || c.Condition.Why != "1 of 2 etcd members are running, quorum requires 2" || !c.Condition.Since.Equal(at) {
 		t.Errorf("condition %+v", c.Condition)
 	}
 	if v := c.Vitals; !v.API.OK || v.Endpoint != nil || v.Etcd.OK || len(v.Members) != 2 || v.Members[1].Running {

@@ -32,10 +32,10 @@ func TestAnInvalidFilterIsRejected(t *testing.T) {
 		says   string
 		hint   string
 	}{
-		{client.EventFilter{Target: "worker-9"}, client.NotFound, 404, "no events about \"worker-9\"", "did you mean worker-1"},
-		{client.EventFilter{Target: "x"}, client.NotFound, 404, "no events about \"x\"", "name of a server, cluster or account"},
+		{client.EventFilter{Target: "worker-9"}, client.NotFound, 404, "no events found for \"worker-9\"", "did you mean worker-1"},
+		{client.EventFilter{Target: "x"}, client.NotFound, 404, "no events found for \"x\"", "a server, cluster or account by name"},
 		{client.EventFilter{Before: "zzz"}, client.NotFound, 404, "no event \"zzz\"", "event list"},
-		{client.EventFilter{Subject: "servers"}, client.Invalid, 422, "no event is about a \"servers\"", "server, cluster"},
+		{client.EventFilter{Subject: "servers"}, client.Invalid, 422, "unknown event subject \"servers\"", "server, cluster"},
 	} {
 		_, err := l.Events(ctx, c.filter)
 		l.assertError(err, c.kind, c.status, c.says, c.hint)
@@ -43,10 +43,10 @@ func TestAnInvalidFilterIsRejected(t *testing.T) {
 	_, err = l.CreateCluster(ctx, client.NewCluster{Name: "cp-1", Endpoint: "https://203.0.113.11:6443"})
 	l.must(err)
 	_, err = l.Events(ctx, client.EventFilter{Target: "cp-1"})
-	l.assertError(err, client.Invalid, 422, "the name of a server and of a cluster", "--subject server")
+	l.assertError(err, client.Invalid, 422, "matches the subjects server and cluster", "--subject server")
 
 	_, err = l.Operations(ctx, client.OperationFilter{Kind: "server.instal"})
-	l.assertError(err, client.Invalid, 422, "no operation of kind", "server.install")
+	l.assertError(err, client.Invalid, 422, "unknown operation kind", "server.install")
 	if all, err := l.Operations(ctx, client.OperationFilter{Kind: "server.install"}); err != nil || len(all.Items) != 0 {
 		t.Errorf("no install: %v, %v", all.Items, err)
 	}

@@ -108,7 +108,7 @@ func TestPatchesOfEveryScopeAreEditedPlannedAndExplained(t *testing.T) {
 	_, err = l.ChangePatch(ctx, server, "swap", client.PatchChange{Off: &off})
 	l.must(err)
 	_, err = l.ChangePatch(ctx, server, "swap", client.PatchChange{Off: &off, Place: &first})
-	l.assertError(err, client.Invalid, 422, "two changes", "")
+	l.assertError(err, client.Invalid, 422, "cannot move and change", "")
 	if v, err = l.RemovePatch(ctx, server, "swap", client.LayerSave{Base: "0000"}); err == nil {
 		t.Errorf("removed on an old base: %+v", v)
 	}
@@ -145,7 +145,7 @@ func TestTheFirstSaveOfALayerHasABase(t *testing.T) {
 	first, err := save(v.Base, "1")
 	l.must(err)
 	_, err = save(v.Base, "2")
-	l.assertError(err, client.Conflict, 409, "changed by somebody else meanwhile", "")
+	l.assertError(err, client.Conflict, 409, "modified concurrently", "")
 	_, err = save(first.Base, "2")
 	l.must(err)
 	_, err = save("", "3") // no conflict check

@@ -56,7 +56,7 @@ func TestTextsAreLintedRewrittenAndCompleted(t *testing.T) {
 	}
 	found, err = l.Lint(ctx, client.LintRequest{Text: "kind: Workers\nmachines: []\n", TalosVersion: "v1.13.9"})
 	l.must(err)
-	if len(found.Items) != 1 || !strings.Contains(found.Items[0].Message, "it is a cluster template of Omni") || !strings.Contains(found.Items[0].Instead, "inline:") {
+	if len(found.Items) != 1 || !strings.Contains(found.Items[0].Message, "it is an Omni cluster template") || !strings.Contains(found.Items[0].Instead, "inline:") {
 		t.Errorf("lint of another tool's file: %+v", found.Items)
 	}
 	found, err = l.Lint(ctx, client.LintRequest{Text: registryPatch, TalosVersion: "v1.12.0", From: "v1.11.6"})
@@ -172,7 +172,7 @@ func TestSecretsOfPatchesAreShownOnRequestAndAudited(t *testing.T) {
 	l.must(err)
 	shown += "# mine\n"
 	_, err = l.ChangePatch(ctx, layer, "registry", client.PatchChange{Text: &shown})
-	l.assertError(err, client.Invalid, 422, "line 7", "secret itself")
+	l.assertError(err, client.Invalid, 422, "line 7", "actual secret")
 	noted := func() int {
 		events, err := l.Events(ctx, client.EventFilter{Subject: "config"})
 		l.must(err)

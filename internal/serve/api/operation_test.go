@@ -22,7 +22,7 @@ func TestOperationsAreStartedListedAndStopped(t *testing.T) {
 	l := newLab(t)
 	l.addClusterWithControlPlane()
 	_, err := l.InstallServer(t.Context(), "worker-1", client.InstallOptions{})
-	l.assertError(err, client.Invalid, 422, "belongs to no cluster", "server assign")
+	l.assertError(err, client.Invalid, 422, "is not assigned to a cluster", "server assign")
 	o, err := l.InstallServer(t.Context(), "cp-1", client.InstallOptions{Wipe: true})
 	l.must(err)
 	if o.Kind != "server.install" || o.Server.Name != "cp-1" || o.Cluster.Name != "prod" || o.Actor != "lab" || o.State != client.Pending {
@@ -84,7 +84,7 @@ func TestOperationsAskAndAreRetried(t *testing.T) {
 	o, err := l.RescueServer(t.Context(), "cp-1")
 	l.must(err)
 	_, err = l.ApproveOperation(t.Context(), o.ID, "yes")
-	l.assertError(err, client.Conflict, 409, "asks nothing", "")
+	l.assertError(err, client.Conflict, 409, "does not need input", "")
 	question := fleet.Question{Text: "wipe S1? Answer with S1", Title: "wipe S1?", Answers: []string{"S1"}, RequireAll: true, Disks: []fleet.QuestionDisk{{Name: "S1", Disk: fleet.Disk{Name: "sda", Serial: "S1"}, LosesData: true}}}
 	l.writeOperation(o.ID, workflow.Change{State: fleet.Asking, Question: &question})
 
@@ -94,7 +94,7 @@ func TestOperationsAskAndAreRetried(t *testing.T) {
 	_, err = l.ApproveOperation(t.Context(), o.ID, "")
 	l.assertError(err, client.Invalid, 422, "answer", "")
 	_, err = l.ApproveOperation(t.Context(), o.ID, "yes")
-	l.assertError(err, client.Invalid, 422, "is not exactly what", "answer with S1")
+	l.assertError(err, client.Invalid, 422, "does not exactly match", "answer with S1")
 	if o, err = l.ApproveOperation(t.Context(), o.ID, "S1"); err != nil || o.State != client.Pending || o.Question != "" || o.Asked != nil {
 		t.Fatalf("%+v %v", o, err)
 	}
@@ -112,7 +112,7 @@ func TestOperationsAskAndAreRetried(t *testing.T) {
 	}
 	log, err := l.OperationLog(t.Context(), o.ID, 0)
 	l.must(err)
-	if len(log.Items) != 2 || log.Items[1].Text != "tried again by lab" {
+	if len(log.Items) != 2 || log.Items[1].Text != "retried by lab" {
 		t.Errorf("log %+v", log.Items)
 	}
 
@@ -221,7 +221,7 @@ func TestAStepIsSkipped(t *testing.T) {
 	_, err = l.SkipStep(t.Context(), o.ID, "wait for etcd")
 	l.assertError(err, client.Refused, 412, "cannot be skipped", "operation cancel")
 	_, err = l.SkipStep(t.Context(), o.ID, last)
-	l.assertError(err, client.Conflict, 409, `does not stand at step "wait for the Kubernetes API", but at "wait for etcd"`, "operation show")
+	l.assertError(err, client.Conflict, 409, `is not at step "wait for the Kubernetes API", but at "wait for etcd"`, "operation show")
 	_, err = l.SkipStep(t.Context(), o.ID, "")
 	l.assertError(err, client.Invalid, 422, "step", "")
 	_, err = l.SkipStep(t.Context(), "nonsense", last)
@@ -235,7 +235,7 @@ func TestAStepIsSkipped(t *testing.T) {
 		t.Fatalf("%+v %v", o, err)
 	}
 	_, err = l.SkipStep(t.Context(), o.ID, last)
-	l.assertError(err, client.Conflict, 409, "being skipped already", "")
+	l.assertError(err, client.Conflict, 409, "already being skipped", "")
 	events, err := l.Events(t.Context(), client.EventFilter{Subject: "operation", Target: o.ID})
 	l.must(err)
 	if len(events.Items) != 1 || events.Items[0].Verb != "operation.skip" || events.Items[0].Actor != "lab" || !strings.Contains(events.Items[0].Text, last) {
@@ -382,7 +382,7 @@ func TestAStreamIsRefusedAtOnce(t *testing.T) {
 	c, err := client.New(client.Options{URL: dead.URL})
 	l.must(err)
 	err = c.Follow(t.Context(), "x", 0, nil)
-	l.assertError(err, client.Unavailable, 0, "does not answer", "running")
+	l.assertError(err, client.Unavailable, 0, "is unreachable", "running")
 }
 
 func TestAStreamEndsWithItsContext(t *testing.T) {

@@ -26,7 +26,7 @@ func (a *api) verbRoutes(h huma.API) {
 			name = verb + "-" + noun
 		}
 		describe := func(o *huma.Operation) {
-			o.Description = strings.Join(append(v.Does, "What is lost: "+v.Loses), " ")
+			o.Description = strings.Join(append(v.Does, "Impact: "+v.Loses), " ")
 			o.RequestBody = &huma.RequestBody{Content: map[string]*huma.MediaType{"application/json": {
 				Schema: h.OpenAPI().Components.Schemas.Schema(reflect.TypeOf(v.Options), true, ""),
 			}}}

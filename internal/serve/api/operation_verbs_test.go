@@ -26,7 +26,7 @@ func TestAVerbIsPreviewedAndStarted(t *testing.T) {
 	l.assertError(err, client.NotFound, 404, "nobody", "")
 	p, err = l.PreviewOperation(l.Context(), "server.reboot", "cp-1", map[string]any{"hard": true})
 	l.must(err)
-	if len(p.Problems) != 0 || !strings.Contains(p.Question, "Whatever runs on it stops") || p.Answer != "cp-1" {
+	if len(p.Problems) != 0 || !strings.Contains(p.Question, "Everything on it stops") || p.Answer != "cp-1" {
 		t.Errorf("it asks %+v", p)
 	}
 

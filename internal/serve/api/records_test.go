@@ -176,7 +176,7 @@ func TestAMachineConfigKeepsItsSecretsUnlessAsked(t *testing.T) {
 	l := newLab(t)
 	l.addClusterWithControlPlane()
 	_, err := l.MachineConfig(t.Context(), "worker-1", false)
-	l.assertError(err, client.Invalid, 422, "belongs to no cluster", "server assign")
+	l.assertError(err, client.Invalid, 422, "is not assigned to a cluster", "server assign")
 	plain, err := l.MachineConfig(t.Context(), "cp-1", false)
 	l.must(err)
 	if plain.Secrets || strings.Contains(plain.YAML, "PRIVATE") || !strings.Contains(plain.YAML, "type: controlplane") || plain.Cluster.Name != "prod" {
@@ -275,7 +275,7 @@ func TestConfigsHaveRevisions(t *testing.T) {
 	}
 
 	_, err = l.UpdateConfig(t.Context(), "base", u)
-	l.assertError(err, client.Conflict, 409, "changed by somebody else", "save again")
+	l.assertError(err, client.Conflict, 409, "modified concurrently", "save again")
 	u.Revision, u.Name = "", "common"
 	_, err = l.UpdateConfig(t.Context(), "base", u)
 	l.must(err)

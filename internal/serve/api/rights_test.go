@@ -145,30 +145,30 @@ func TestWhatARequestContainsCanNeedMoreThanItsRoute(t *testing.T) {
 		refusal string // "" if it is allowed
 	}{
 		{"an operator writes a draft", errOf(operator.AddPatch(ctx, prod, client.NewPatch{Patch: labels, LayerSave: draft})), ""},
-		{"but does not publish it", errOf(operator.PublishLayer(ctx, prod, client.LayerSave{})), "needs the role administrator in cluster prod"},
+		{"but does not publish it", errOf(operator.PublishLayer(ctx, prod, client.LayerSave{})), "requires the role administrator in cluster prod"},
 		{"nor saves past the draft", errOf(operator.SetVariable(ctx, prod, "a", client.VariableChange{Value: "b"})), "publish the patches of cluster prod"},
-		{"nor by a recipe", errOf(operator.ApplyRecipe(ctx, "kubespan", client.RecipeUse{Layer: &prod})), "needs the role administrator"},
-		{"nor changes a schematic beside a draft", errOf(operator.ApplyRecipe(ctx, "nvidia-open", client.RecipeUse{Layer: &prod, LayerSave: draft, Schematic: "disks"})), "needs the role administrator"},
+		{"nor by a recipe", errOf(operator.ApplyRecipe(ctx, "kubespan", client.RecipeUse{Layer: &prod})), "requires the role administrator"},
+		{"nor changes a schematic beside a draft", errOf(operator.ApplyRecipe(ctx, "nvidia-open", client.RecipeUse{Layer: &prod, LayerSave: draft, Schematic: "disks"})), "requires the role administrator"},
 		{"a shared config can be read", errOf(ofProd.Layer(ctx, shared)), ""},
-		{"publishing it needs all its clusters", errOf(ofProd.AddPatch(ctx, shared, client.NewPatch{Patch: labels})), "in another cluster"},
-		{"also by a recipe", errOf(ofProd.ApplyRecipe(ctx, "kubespan", client.RecipeUse{Layer: &shared})), "in another cluster"},
-		{"and so do its secrets", errOf(ofProd.LayerWithSecrets(ctx, shared)), "in another cluster"},
+		{"publishing it needs all its clusters", errOf(ofProd.AddPatch(ctx, shared, client.NewPatch{Patch: labels})), "in another affected cluster"},
+		{"also by a recipe", errOf(ofProd.ApplyRecipe(ctx, "kubespan", client.RecipeUse{Layer: &shared})), "in another affected cluster"},
+		{"and so do its secrets", errOf(ofProd.LayerWithSecrets(ctx, shared)), "in another affected cluster"},
 		{"the secrets of one's own cluster", errOf(ofProd.LayerWithSecrets(ctx, prod)), ""},
 		{"an administrator has no secrets of patches", errOf(noSecrets.LayerWithSecrets(ctx, prod)), "reader with secrets in cluster prod"},
 		{"nor of configs", errOf(noSecrets.ConfigWithSecrets(ctx, "shared")), "reader with secrets"},
 		{"nor of machine configs", errOf(noSecrets.MachineConfig(ctx, "cp-1", true)), "reader with secrets"},
-		{"nor by an export", errOf(noSecrets.Export(ctx, client.ExportRequest{Recipients: []string{recipient}})), "administrator with secrets everywhere"},
+		{"nor by an export", errOf(noSecrets.Export(ctx, client.ExportRequest{Recipients: []string{recipient}})), "administrator with secrets globally"},
 		{"nor by a backup key in files", errOf(noSecrets.ApplyFiles(ctx, client.FleetFiles{Files: []client.File{{Name: "fleet.yaml", Text: withBackups}}})), "with secrets"},
 		{"other files are applied", errOf(noSecrets.ApplyFiles(ctx, client.FleetFiles{Files: []client.File{{Name: "fleet.yaml", Text: export.Fleet}}})), ""},
 		{"a rule for one's own cluster", errOf(ofProd.CreateRule(ctx, client.NewRule{Cluster: "prod", Match: "cp", Labels: map[string]string{"a": "b"}})), ""},
-		{"a rule for all clusters", errOf(ofProd.CreateRule(ctx, client.NewRule{Match: "cp", Labels: map[string]string{"a": "b"}})), "administrator everywhere"},
-		{"a rule that is widened to all", errOf(ofProd.UpdateRule(ctx, "workers", client.RuleUpdate{Cluster: new("")})), "administrator everywhere"},
-		{"an install over data", errOf(operator.InstallServer(ctx, "cp-1", client.InstallOptions{Wipe: true})), "needs the role administrator"},
-		{"also by a disk policy", errOf(operator.InstallServer(ctx, "cp-1", client.InstallOptions{DiskPolicy: "wipe-ours"})), "needs the role administrator"},
-		{"a patch on trial", errOf(operator.StartOperation(ctx, "server.apply", "cp-1", map[string]any{"mode": "try", "patch": labels.Text})), "needs the role administrator"},
-		{"a trial in a shared config", errOf(ofProd.StartOperation(ctx, "server.apply", "worker-1", map[string]any{"mode": "try", "patch": labels.Text, "layer": "config/shared"})), "in another cluster"},
-		{"an image of one's own", errOf(operator.StartOperation(ctx, "server.upgrade", "cp-1", map[string]any{"image": "r.example.com/i:v1.14.0"})), "needs the role administrator"},
-		{"deleting objects of Kubernetes", errOf(operator.StartOperation(ctx, "cluster.kubernetes", "prod", map[string]any{"prune": true})), "needs the role administrator"},
+		{"a rule for all clusters", errOf(ofProd.CreateRule(ctx, client.NewRule{Match: "cp", Labels: map[string]string{"a": "b"}})), "administrator globally"},
+		{"a rule that is widened to all", errOf(ofProd.UpdateRule(ctx, "workers", client.RuleUpdate{Cluster: new("")})), "administrator globally"},
+		{"an install over data", errOf(operator.InstallServer(ctx, "cp-1", client.InstallOptions{Wipe: true})), "requires the role administrator"},
+		{"also by a disk policy", errOf(operator.InstallServer(ctx, "cp-1", client.InstallOptions{DiskPolicy: "wipe-ours"})), "requires the role administrator"},
+		{"a patch on trial", errOf(operator.StartOperation(ctx, "server.apply", "cp-1", map[string]any{"mode": "try", "patch": labels.Text})), "requires the role administrator"},
+		{"a trial in a shared config", errOf(ofProd.StartOperation(ctx, "server.apply", "worker-1", map[string]any{"mode": "try", "patch": labels.Text, "layer": "config/shared"})), "in another affected cluster"},
+		{"an image of one's own", errOf(operator.StartOperation(ctx, "server.upgrade", "cp-1", map[string]any{"image": "r.example.com/i:v1.14.0"})), "requires the role administrator"},
+		{"deleting objects of Kubernetes", errOf(operator.StartOperation(ctx, "cluster.kubernetes", "prod", map[string]any{"prune": true})), "requires the role administrator"},
 	} {
 		e, _ := c.err.(*client.Error)
 		if c.refusal == "" && c.err != nil || c.refusal != "" && (e == nil || e.Kind != client.Forbidden || !strings.Contains(e.Message, c.refusal) || !strings.Contains(e.Hint, "admin")) {
@@ -189,15 +189,15 @@ func TestAnOperatorStopsAWipeButDoesNotLetItGoOn(t *testing.T) {
 	wipe, err := l.InstallServer(ctx, "cp-1", client.InstallOptions{Wipe: true})
 	l.must(err)
 	l.must(errOf(operator.CancelOperation(ctx, wipe.ID)))
-	l.assertError(errOf(operator.RetryOperation(ctx, wipe.ID)), client.Forbidden, 403, "needs the role administrator in cluster prod", "admin")
-	l.assertError(errOf(operator.SkipStep(ctx, wipe.ID, "label the node")), client.Forbidden, 403, "needs the role administrator", "admin")
+	l.assertError(errOf(operator.RetryOperation(ctx, wipe.ID)), client.Forbidden, 403, "requires the role administrator in cluster prod", "admin")
+	l.assertError(errOf(operator.SkipStep(ctx, wipe.ID, "label the node")), client.Forbidden, 403, "requires the role administrator", "admin")
 
 	// An operator installs, but the question whether data may be overwritten is for an administrator.
 	install, err := operator.InstallServer(ctx, "worker-1", client.InstallOptions{})
 	l.must(err)
 	question := fleet.Question{Text: "Overwrite?", Answers: []string{"S1"}, RequireAll: true, Disks: []fleet.QuestionDisk{{Name: "S1", LosesData: true}}}
 	l.writeOperation(install.ID, workflow.Change{State: fleet.Asking, Question: &question})
-	l.assertError(errOf(operator.ApproveOperation(ctx, install.ID, "S1")), client.Forbidden, 403, "needs the role administrator", "admin")
+	l.assertError(errOf(operator.ApproveOperation(ctx, install.ID, "S1")), client.Forbidden, 403, "requires the role administrator", "admin")
 	if results, err := operator.ApproveOperations(ctx, "S1", install.ID); err == nil && results.Items[0].Error == nil {
 		t.Errorf("an answer to several operations got past the check: %+v", results)
 	}
@@ -297,5 +297,5 @@ func TestAServerCannotGetTheAddressOfAHiddenOne(t *testing.T) {
 	l.must(errOf(l.AssignServer(ctx, "own", client.AssignmentChange{Cluster: new("staging"), Role: new(client.Worker)})))
 	ofStaging := l.newClient(l.tokenWith("sam", bind(rights.Administrator, true, l.staging)), "")
 	_, err := ofStaging.ChangeServer(ctx, "own", client.ServerChange{Address: new("203.0.113.10")})
-	l.assertError(err, client.Conflict, 409, "a server outside your clusters has the address", "")
+	l.assertError(err, client.Conflict, 409, "a server outside your clusters already has the address", "")
 }

@@ -58,7 +58,7 @@ func TestSchematicsAreEditedByParts(t *testing.T) {
 	}
 
 	_, err = l.UpdateSchematic(t.Context(), "boards", client.SchematicUpdate{Parts: s.Parts, FactoryID: s.FactoryID})
-	l.assertError(err, client.Conflict, 409, "changed meanwhile", "schematic show boards")
+	l.assertError(err, client.Conflict, 409, "modified concurrently", "schematic show boards")
 	empty := ""
 	changed, err = l.UpdateSchematic(t.Context(), "boards", client.SchematicUpdate{YAML: &empty})
 	if err != nil || cmp.Diff(&client.SchematicParts{}, changed.Parts) != "" {

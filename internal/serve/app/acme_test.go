@@ -109,7 +109,7 @@ func TestACAWithAccountBindingGetsNoNeedlessRequests(t *testing.T) {
 	}{
 		{"no account binding", "127.0.0.1:0", false, true, "acme-eab-key-id"},
 		{"port 443 is not ready", "127.0.0.1:0", true, true, "port 443"},
-		{"it is still not ready", "127.0.0.1:0", true, false, "does not lead to this manager"},
+		{"it is still not ready", "127.0.0.1:0", true, false, "does not reach this manager"},
 		{"it is ready", public.String(), true, true, ""},
 	} {
 		env := map[string]string{"HOST": host, "ACME_EMAIL": `"Doe, Anna" <anna@example.com>`, "ACME_URL": directory}
@@ -136,8 +136,8 @@ func TestACAWithAccountBindingGetsNoNeedlessRequests(t *testing.T) {
 
 func TestAnAccountBindingIsCheckedAtTheStart(t *testing.T) {
 	for _, c := range []struct{ id, key, want string }{
-		{"kid-1", "", "go together"},
-		{"", "c2VjcmV0", "go together"},
+		{"kid-1", "", "must be set together"},
+		{"", "c2VjcmV0", "must be set together"},
 		{"kid-1", "secret!", "not base64"},
 		{"kid-1", "Pz8/Pj4+Pw==", ""},
 	} {

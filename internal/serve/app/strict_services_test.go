@@ -93,7 +93,7 @@ func (l *lab) mailToNamedRecipients(box *mailbox) {
 	}
 
 	_, err = l.AddNotifier(l.Context(), client.NewNotifier{Name: "nobody", Kind: "email", Address: "Ops: ;"})
-	if err == nil || !strings.Contains(err.Error(), "are not valid e-mail addresses") {
+	if err == nil || !strings.Contains(err.Error(), "invalid email addresses") {
 		l.Errorf("an empty group: %v", err)
 	}
 }

@@ -155,7 +155,7 @@ func TestEveryoneElseIsRefusedWithARecordedReason(t *testing.T) {
 		{why: "right UUID from the server's own address, but the install has a code", path: "/config?uuid=" + uuid, from: "203.0.113.9", status: 403, event: "no one-time code"},
 		{why: "right UUID, wrong code", path: "/config?uuid=" + uuid + "&code=WRONG", status: 403, event: "unknown or no longer valid"},
 		{why: "right code, another machine", path: "/config?uuid=" + otherUUID + "&code=" + code, status: 403, event: "its UUID is " + otherUUID},
-		{why: "too late", path: "/config?uuid=" + uuid + "&code=" + code, later: 2 * time.Hour, status: 403, event: "window ended"},
+		{why: "too late", path: "/config?uuid=" + uuid + "&code=" + code, later: 2 * time.Hour, status: 403, event: "window expired"},
 		{why: "a machine nobody installs asks again later", path: "/config?uuid=" + otherUUID, status: 425},
 		{why: "no code possible, and another address", noCode: true, path: "/config?uuid=" + uuid, from: "198.51.100.1", status: 403, event: "own address"},
 		{why: "no code possible, and the own address", noCode: true, path: "/config?uuid=" + uuid, from: "203.0.113.9", status: 200},

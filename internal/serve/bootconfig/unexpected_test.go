@@ -77,7 +77,7 @@ func TestAServerThatAsksWithoutAnInstallIsNamed(t *testing.T) {
 			t.Errorf("%s: got %d %q", tc.why, status, body)
 		}
 		events := allEvents(t, s)
-		if added := events[:len(events)-before]; tc.named != (len(added) > 0) || tc.named && !strings.HasPrefix(added[0].Text, "worker-1 asks for a machine config") {
+		if added := events[:len(events)-before]; tc.named != (len(added) > 0) || tc.named && !strings.HasPrefix(added[0].Text, "worker-1 requested a machine config") {
 			t.Errorf("%s: the new events are %+v", tc.why, added)
 		}
 	}

@@ -115,7 +115,7 @@ func TestLinesThatTheTargetRejectsAreCounted(t *testing.T) {
 	f := startForwarder(t, s, server.URL)
 	addSampleLines(s)
 	waitUntil(t, "they are lost", func() bool { return f.Lost.Load() == 3 })
-	if f.LastError() != "it answers 400: entry too far behind" {
+	if f.LastError() != "HTTP 400: entry too far behind" {
 		t.Errorf("the problem is %q", f.LastError())
 	}
 }

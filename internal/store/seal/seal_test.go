@@ -51,14 +51,14 @@ func TestOpenRefuses(t *testing.T) {
 		ad     string
 		want   string
 	}{
-		{"moved to another record", sealed, "accounts/token/a2", "another place"},
-		{"changed ciphertext", changed(len(sealed) - 20), location, "was changed"},
-		{"changed tag", changed(len(sealed) - 1), location, "was changed"},
-		{"changed nonce", changed(headerSize), location, "was changed"},
-		{"changed key id", changed(1), location, "sealed with key"},
+		{"moved to another record", sealed, "accounts/token/a2", "another record"},
+		{"changed ciphertext", changed(len(sealed) - 20), location, "was modified"},
+		{"changed tag", changed(len(sealed) - 1), location, "was modified"},
+		{"changed nonce", changed(headerSize), location, "was modified"},
+		{"changed key id", changed(1), location, "encrypted with key"},
 		{"unknown version", changed(0), location, "version"},
-		{"cut off", sealed[:minSize-1], location, "too few"},
-		{"nothing", nil, location, "too few"},
+		{"cut off", sealed[:minSize-1], location, "invalid encrypted value: only"},
+		{"nothing", nil, location, "invalid encrypted value: only"},
 	} {
 		_, err := box.Open(test.sealed, test.ad)
 		if err == nil || !strings.Contains(err.Error(), test.want) {
