@@ -234,6 +234,8 @@ func groupProviderFirewalls(all []ProviderFirewall) (groups []client.ProviderFir
 		}
 		groups[i].Servers = append(groups[i].Servers, f.Member.Name)
 	}
-	slices.SortStableFunc(groups, func(a, b client.ProviderFirewall) int { return cmp.Compare(a.Title, b.Title) })
+	slices.SortStableFunc(groups, func(a, b client.ProviderFirewall) int { // Robot before Cloud, then by role
+		return cmp.Or(cmp.Compare(b.Title[0], a.Title[0]), cmp.Compare(a.Title, b.Title))
+	})
 	return groups
 }

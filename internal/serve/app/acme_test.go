@@ -138,7 +138,7 @@ func TestAnAccountBindingIsCheckedAtTheStart(t *testing.T) {
 	for _, c := range []struct{ id, key, want string }{
 		{"kid-1", "", "must be set together"},
 		{"", "c2VjcmV0", "must be set together"},
-		{"kid-1", "secret!", "not base64"},
+		{"kid-1", "secret!", "not valid base64"},
 		{"kid-1", "Pz8/Pj4+Pw==", ""},
 	} {
 		_, err := Read(map[string]string{"acme-eab-key-id": c.id, "acme-eab-hmac-key": c.key}, func(string) string { return "" }, "")

@@ -214,6 +214,24 @@ func read(t *testing.T, file string, into any) {
 	}
 }
 
+// reworded maps released display text to its current wording.
+var reworded = strings.NewReplacer(
+	" is called ", " is named ",
+	"finds a server by the name of its node", "finds servers by node name",
+	"give the server the same name", "rename the server to match",
+	"leads to the control planes, as that of a load balancer does", "routes to the control planes, such as through a load balancer",
+	"what our last install wrote", "data from the previous install",
+	"answers 501", "returns 501",
+	"Robot's firewall on", "Robot firewall on",
+	"The Cloud's firewall on", "Cloud firewall on",
+	"SSH and all else", "SSH and other ports",
+	"cannot name all sources", "cannot list all sources",
+	"to all, and only Talos keeps strangers out", "to any source; only Talos restricts access",
+	"a node's forged address can enter the pods' tunnel", "a spoofed node address can enter the pod tunnel",
+	"lets UDP answers in only at ports from 32768 on. DNS and time of nodes", "allows UDP replies only on ports 32768 and above. Node DNS and NTP",
+	"ask an outside DNS server themselves", "query external DNS servers directly",
+)
+
 // missing lists what was said and is not any more. More may be said, and a condition in other words.
 func missing(at string, was, is any) (out []string) {
 	switch was := was.(type) {
@@ -234,6 +252,9 @@ func missing(at string, was, is any) (out []string) {
 			out = append(out, missing(fmt.Sprint(at, " ", i), v, now[i])...)
 		}
 	default:
+		if text, ok := was.(string); ok && text != is {
+			was = reworded.Replace(text)
+		}
 		if text, is := was.(string); is { // what stands for a secret was another word in machine configs
 			was = strings.NewReplacer("** redacted **", "[secret]", "KiogcmVkYWN0ZWQgKio=", "W3NlY3JldF0=").Replace(text)
 		}

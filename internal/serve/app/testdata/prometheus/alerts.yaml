@@ -19,16 +19,16 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, cluster: prod, urgent: "true"}
             exp_annotations:
-              summary: "prod: 1 things keep the cluster or a node from working"
-              description: "`talos-manager cluster health prod` says what, since when, and what helps."
+              summary: "prod: 1 urgent problems affect the cluster or its nodes"
+              description: "`talos-manager cluster health prod` shows each problem, when it started and how to fix it."
       - {eval_time: 30m, alertname: TalosNodeNotReady, exp_alerts: []}
       - eval_time: 50m
         alertname: TalosNodeNotReady
         exp_alerts:
           - exp_labels: {severity: warning, cluster: prod, node: w-1, role: worker}
             exp_annotations:
-              summary: "prod: node w-1 is not Ready for half an hour"
-              description: "`talos-manager server show w-1` says why."
+              summary: "prod: node w-1 has been NotReady for 30 minutes"
+              description: "`talos-manager server show w-1` shows the reason."
       - {eval_time: 99m, alertname: TalosOperationFailed, exp_alerts: []}
       - eval_time: 105m
         alertname: TalosOperationFailed
@@ -36,15 +36,15 @@ tests:
           - exp_labels: {severity: warning, kind: server.install, state: failed}
             exp_annotations:
               summary: "An operation failed: server.install"
-              description: "`talos-manager operation list --state failed` lists those that did."
+              description: "`talos-manager operation list --state failed` lists failed operations."
       - {eval_time: 150m, alertname: TalosOperationFailed, exp_alerts: []}
       - eval_time: 0m
         alertname: TalosCertificateAuthorityEnds
         exp_alerts:
           - exp_labels: {severity: warning, cluster: prod, authority: Talos}
             exp_annotations:
-              summary: "prod: the certificate authority of Talos ends in 10d 0h 0m 0s"
-              description: "`talos-manager cluster rotate-ca prod` makes a new one."
+              summary: "prod: the Talos CA expires in 10d 0h 0m 0s"
+              description: "`talos-manager cluster rotate-ca prod` rotates it."
       - {eval_time: 100m, alertname: TalosManagerDown, exp_alerts: []}
   - interval: 5m
     input_series:
@@ -60,8 +60,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: new}
             exp_annotations:
-              summary: "new: a backup is due since 10h 0m 0s"
-              description: "`talos-manager cluster backup now new` makes one, or says why it cannot."
+              summary: "new: the backup is overdue by 10h 0m 0s"
+              description: "`talos-manager cluster backup create new` creates one, or shows the error."
   - interval: 1m
     input_series:
       # Three replicas show the same records. One of them ends an operation, which fails.
@@ -83,14 +83,14 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, cluster: prod, urgent: "true"}
             exp_annotations:
-              summary: "prod: 2 things keep the cluster or a node from working"
-              description: "`talos-manager cluster health prod` says what, since when, and what helps."
+              summary: "prod: 2 urgent problems affect the cluster or its nodes"
+              description: "`talos-manager cluster health prod` shows each problem, when it started and how to fix it."
       - eval_time: 25m
         alertname: TalosOperationAsks
         exp_alerts:
           - exp_labels: {severity: warning, kind: server.install}
             exp_annotations:
-              summary: "1 operations (server.install) wait for an answer"
+              summary: "1 operations (server.install) need input"
               description: "`talos-manager operation list --state asking` lists them."
       - eval_time: 25m
         alertname: TalosOperationFailed
@@ -98,7 +98,7 @@ tests:
           - exp_labels: {severity: warning, kind: server.install, state: failed}
             exp_annotations:
               summary: "An operation failed: server.install"
-              description: "`talos-manager operation list --state failed` lists those that did."
+              description: "`talos-manager operation list --state failed` lists failed operations."
       - {eval_time: 50m, alertname: TalosOperationFailed, exp_alerts: []}
   - interval: 1m
     input_series:
@@ -114,8 +114,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, account: robot, group: robot POST /reset}
             exp_annotations:
-              summary: "Account robot has few calls left: robot POST /reset"
-              description: Operations wait until the provider allows more.
+              summary: "Account robot is close to its API rate limit: robot POST /reset"
+              description: Operations wait until the rate limit resets.
   - interval: 1m
     input_series: []
     alert_rule_test:
@@ -124,8 +124,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations:
-              summary: Prometheus gets no figures from Talos Manager
-              description: Nothing watches the clusters. Look at the log of the manager, and at its /readyz.
+              summary: Prometheus receives no metrics from Talos Manager
+              description: Clusters are not being monitored. Check the manager's log and its /readyz endpoint.
   - interval: 1m
     input_series:
       - {series: talos_manager_panics_total, values: '1x100 2x100'}
