@@ -25,6 +25,12 @@ type Operation struct {
 	AfterSeq int64
 }
 
+// Err is like client.Operation.Err, but names the step by its title.
+func (o Operation) Err() error {
+	o.Step = verb.StepTitle(o.Step)
+	return o.Operation.Err()
+}
+
 // IDs returns the IDs of ops.
 func IDs(ops []Operation) []string {
 	return lists.Map(ops, func(o Operation) string { return o.ID })
