@@ -20,7 +20,7 @@ func TestFileErrorsHaveAPositionAndNoValues(t *testing.T) {
 		{"an unknown field", many, "machine:\n  pass: hunter2\n", "p.yaml: line 2, column 3: no Talos version has machine.pass", "reference"},
 		{"a wrong type", many, "machine:\n  sysctls: hunter2\n", "p.yaml: line 2, column 12: machine.sysctls must be a map", "reference"},
 		{"a key twice", many, "machine:\n  sysctls: {a: b}\n  sysctls: {a: hunter2}\n", "p.yaml: line 3, column 3: machine.sysctls is already set", "remove one"},
-		{"tabs", many, "machine:\n\tsysctls: {}\n", "p.yaml: line 2, column 1: invalid YAML", "no tabs"},
+		{"tabs", many, "machine:\n\tsysctls: {}\n", "p.yaml: line 2, column 1: invalid YAML", "not tabs"},
 		{"no text", many, "machine: {sysctls: {a: \"\xff\"}}\n", "p.yaml: line 1 is not valid UTF-8", "iconv"},
 		{"a variable", many, "machine:\n  network:\n    interfaces: [{vlans: [{vlanId: \"${vlan}\"}]}]\n", "p.yaml: line 3, column 36: ", "config render"},
 		{"JSON operations on documents", many, "- {op: add, path: /machine/sysctls, value: {a: hunter2}}\n", "p.yaml: JSON6902 patches are not supported", "config migrate"},
