@@ -103,7 +103,7 @@ func TestARolloutListsItsNodesInOrderFromTheRecords(t *testing.T) {
 	robot, _ := l.addAccounts(t)
 	c, nodes := l.addRunningCluster(t, robot, "prod", 3, 2)
 	p := l.get(t, "/clusters/prod/reboot", http.StatusOK)
-	p.assertText(t, "Reboot 5 nodes", "About 20 min in all", "Checking")
+	p.assertText(t, "Reboot 5 nodes", "About 20 min in total", "Checking")
 	if text := p.text(); strings.Index(text, "prod-w-4") > strings.Index(text, "prod-cp-1") || strings.Index(text, "prod-cp-3") > strings.Index(text, "prod-cp-2") {
 		t.Errorf("want the workers first and the leader prod-cp-2 last: %s", text)
 	}
@@ -115,7 +115,7 @@ func TestARolloutListsItsNodesInOrderFromTheRecords(t *testing.T) {
 	l.get(t, "/servers/prod-w-4/rollback", http.StatusOK).assertText(t, "“Upgrade Kubernetes of prod” is running", "Let it finish first")
 
 	l.addRunningCluster(t, robot, "big", 3, 30)
-	l.get(t, "/clusters/big/reboot?atOnce=5", http.StatusOK).assertText(t, "15 workers in FSN1", "3 control planes", "Reboot 33 nodes", "About 36 min in all")
+	l.get(t, "/clusters/big/reboot?atOnce=5", http.StatusOK).assertText(t, "15 workers in FSN1", "3 control planes", "Reboot 33 nodes", "About 36 min in total")
 	l.get(t, "/clusters/big/reboot?atOnce-other=20%25", http.StatusOK).assertText(t, "6 workers at a time", "Custom max unavailable")
 }
 

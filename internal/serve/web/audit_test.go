@@ -58,7 +58,7 @@ func TestAnAuditEntrySeparatesTheRequestFromItsOperation(t *testing.T) {
 	newest, err := l.store.AuditEntries(t.Context(), store.AuditFilter{Action: "operation.end", Limit: 1})
 	must(t, err)
 	p := l.get(t, "/audit/"+strconv.FormatInt(newest[0].Seq, 10), http.StatusOK)
-	p.assertText(t, "Request result", "Operation outcome failed")
+	p.assertText(t, "Request result", "Operation outcome Failed")
 	if !p.linksTo("/operations/op1") {
 		t.Error("no link to the operation")
 	}

@@ -101,7 +101,7 @@ func (l *lab) seedBackupPages(t testing.TB, c fleet.Cluster) []string {
 	must(t, l.store.SetBackupPlan(t.Context(), plan))
 	must(t, l.store.StartRestoreRun(t.Context(), fleet.RestoreRun{
 		ClusterID: c.ID, Actor: "maria", BackupAt: now, StartedAt: now, FinishedAt: now, Log: []string{"fetch registry.example.com/etcd:v3.6.8"},
-		Drill: fleet.Drill{Result: fleet.DrillNotStarted, Reason: "registry.example.com/etcd:v3.6.8 cannot be fetched"},
+		Drill: fleet.Drill{Result: fleet.DrillNotStarted, Reason: "registry.example.com/etcd:v3.6.8 cannot pull"},
 	}))
 	at := "/clusters/" + c.ID
 	return []string{"/clusters/empty/backup", at + "/backup", at + "/backup-plan", at + "/backup-key", at + "/restore-test", at + "/restore-test/last"}
@@ -170,7 +170,7 @@ func TestErrorsInABackupPlanAppearAtTheirFields(t *testing.T) {
 		{url.Values{"folder": {"backups"}}, "folder", "absolute path"},
 		{url.Values{"where": {"bucket"}, "to": {"storage.example.com"}, "secret": {secret[20:]}}, "to", "bucket URL"},
 		{url.Values{"where": {"bucket"}, "to": {"https://storage.example.com/b"}, "key": {"id"}}, "secret", "secret key is required"},
-		{url.Values{"recipient": {secret}}, "recipient", "the secret key"},
+		{url.Values{"recipient": {secret}}, "recipient", "recipient's secret key"},
 	} {
 		assertErrorAt(t, l.submit(t, setup, l.at+"/backup", tc.fill, http.StatusUnprocessableEntity), "backup-"+tc.field, tc.words)
 	}
@@ -188,7 +188,7 @@ func TestErrorsInABackupPlanAppearAtTheirFields(t *testing.T) {
 	server := httptest.NewServer(storage)
 	defer server.Close()
 	toBucket := url.Values{"where": {"bucket"}, "to": {server.URL + "/missing"}, "region": {"eu"}, "key": {"id"}, "secret": {"secret"}}
-	assertErrorAt(t, change(toBucket, http.StatusUnprocessableEntity), "backup-to", "Make the bucket")
+	assertErrorAt(t, change(toBucket, http.StatusUnprocessableEntity), "backup-to", "Create the bucket")
 	toBucket.Set("to", server.URL+"/"+bucket.Name)
 	if run := change(toBucket, http.StatusOK); !strings.HasPrefix(run.path, "/operations/") {
 		t.Errorf("a new place gets no backup: %s", run.path)
@@ -211,7 +211,7 @@ func TestADismissedItemLeavesTheChecklist(t *testing.T) {
 	dismiss(fleet.PrecautionSavedKey, http.StatusUnprocessableEntity)
 	dismiss(fleet.PrecautionAlertChannel, http.StatusOK)
 	dismiss(fleet.PrecautionControlPlanes, http.StatusOK).assertNoText(t, "has one control plane", "no alert channel")
-	l.get(t, "/events", http.StatusOK).assertText(t, "is fine without three control planes")
+	l.get(t, "/events", http.StatusOK).assertText(t, "is no longer checked for three control planes")
 	dismiss(fleet.PrecautionBackup, http.StatusOK).assertNoText(t, "Production checklist")
 }
 

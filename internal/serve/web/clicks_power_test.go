@@ -36,6 +36,6 @@ func TestANodeIsSwitchedOnInOneClick(t *testing.T) {
 	b.Navigate("/")
 	b.WaitForText("prod is recovering")
 	saveScreenshots(b, "overview-starting")
-	b.ClickText("View")
-	b.WaitUntil("View leads to the run", `location.pathname === "/operations/`+ops[0].ID+`"`)
+	b.ClickText("Watch")
+	b.WaitUntil("Watch leads to the run", `location.pathname === "/operations/`+ops[0].ID+`"`)
 }

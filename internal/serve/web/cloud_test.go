@@ -58,7 +58,7 @@ func TestOneYesMakesAClusterOfNewServersAtTheSumThatWasShown(t *testing.T) {
 	run := l.submit(t, p, createPath, nil, http.StatusOK)
 	run.assertText(t, "shop-control-plane-1", "Ordering cpx32 in fsn1")
 	l.assertFirewall(t, "shop", fleet.FirewallSettings{On: true})
-	l.get(t, "/clusters/shop", http.StatusOK).assertText(t, "5 unfinished orders")
+	l.get(t, "/clusters/shop", http.StatusOK).assertText(t, "5 open orders")
 
 	p = l.submit(t, l.get(t, createPath, http.StatusOK), createPath, oneValue("type", "cpx32"), http.StatusOK)
 	l.submit(t, p, createPath, nil, http.StatusOK)
@@ -117,7 +117,7 @@ func TestAGroupChangesOnlyAsItsPreviewShowed(t *testing.T) {
 	change := cluster.linkWithText(t, "Edit…")
 	p = l.submit(t, l.get(t, change, http.StatusOK), form, oneValue("add", l.serverNamed(t, "worker-2").ID), http.StatusOK)
 	l.submit(t, p, form, nil, http.StatusOK).assertText(t, "2 of 2")
-	l.submit(t, l.get(t, change, http.StatusOK), form, oneValue("count", ""), http.StatusUnprocessableEntity).assertFieldError(t, "group-count", "missing")
+	l.submit(t, l.get(t, change, http.StatusOK), form, oneValue("count", ""), http.StatusUnprocessableEntity).assertFieldError(t, "group-count", "required")
 
 	l.browser = l.loginAs(t, "ann", l.binding(t, administrator, "prod")).browser
 	p = l.get(t, change, http.StatusOK)

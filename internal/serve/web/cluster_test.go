@@ -102,7 +102,7 @@ func TestTheHeaderOffersUpgradesThatFit(t *testing.T) {
 
 		upgrade := l.addOperation(t, fleet.Operation{Kind: verb.UpgradeCluster.Kind, ClusterID: cluster.ID}, workflow.Change{State: fleet.Running, Release: true})
 		p = l.get(t, at, http.StatusOK)
-		if p.assertNoText(t, "Upgrade to v"); !strings.Contains(p.source, `/operations/`+upgrade.ID+`">Open<`) {
+		if p.assertNoText(t, "Upgrade to v"); !strings.Contains(p.source, `/operations/`+upgrade.ID+`">View<`) {
 			t.Errorf("%s: the header does not lead to the running upgrade", c.reason)
 		}
 	}
@@ -148,7 +148,7 @@ func TestAClustersRecordIsChangedAfterAPreview(t *testing.T) {
 	must(t, err)
 	at := "/clusters/" + c.ID
 	p := l.get(t, at+"/settings?plan=yes&network=10.0.0.1%2F16", http.StatusOK)
-	p.assertText(t, "Preview", `private network "10.0.0.1/16"`, "Write it as 10.0.0.0/16")
+	p.assertText(t, "Preview", `private network "10.0.0.1/16"`, "Use a CIDR like 10.0.0.0/16")
 
 	if got := defaultFormValues(p.form(t, at+"/change")).Get("network"); got != "10.0.0.1/16" {
 		t.Errorf("what was asked about is gone from the form: %q", got)
@@ -172,7 +172,7 @@ func TestAClustersRecordIsChangedAfterAPreview(t *testing.T) {
 		t.Errorf("recorded is %s %d %s, %v", now.PrivateNetwork, now.PrivateMTU, now.TalosVersion, err)
 	}
 	must(t, l.store.MarkBootstrapped(t.Context(), c.ID, time.Now()))
-	saveVersions("v1.14.1", http.StatusOK).assertText(t, "Running nodes keep theirs", older+", v1.14.1 wanted")
+	saveVersions("v1.14.1", http.StatusOK).assertText(t, "Running nodes keep theirs", older+", v1.14.1 requested")
 }
 
 func TestTheUpgradePageChecksThePatches(t *testing.T) {
@@ -188,7 +188,7 @@ func TestSettingsListDraftsGatesAndTheVSwitch(t *testing.T) {
 	l := newLab(t)
 	at := "/clusters/" + l.addBigCluster(t).ID
 	p := l.get(t, at+"/settings", http.StatusOK)
-	p.assertText(t, "Drafts", "Cluster big", "Assignment of node-4-", "It has 15 of the cluster’s 19 servers", "Saturdays and Sundays 02:00–06:00 Europe/Berlin")
+	p.assertText(t, "Drafts", "Cluster big", "Assignment of node-4-", "Attached: 15 of the cluster’s 19 servers", "Saturdays and Sundays 02:00–06:00 Europe/Berlin")
 	p = l.submit(t, p, at+"/gates", oneValue("name", "etcd"), http.StatusOK)
 	shop := url.Values{"form": {"website"}, "name": {"shop"}, "url": {"https://shop.example.com"}, "within": {"2h"}}
 	r, err := l.browser.PostForm(l.server.URL+at+"/gates", shop)
@@ -345,7 +345,7 @@ func TestTheAccessPageHandsOutKubeconfigsAndListsWhatStaysOpen(t *testing.T) {
 	p := l.get(t, "/people/bob", http.StatusOK)
 	p.assertText(t, "big Currently administrator with secrets")
 	l.submit(t, p, "/people/bob/remove", url.Values{"confirm": {bob.Name}}, http.StatusOK).assertText(t, "big May still have the keys Was administrator with secrets until", "Rotate the CA of big")
-	l.get(t, at+"/access", http.StatusOK).assertText(t, "bob May still have the keys Was administrator with secrets until", "talos-manager:edit:shop", "service account tokens", "Renew")
+	l.get(t, at+"/access", http.StatusOK).assertText(t, "bob May still have the keys Was administrator with secrets until", "talos-manager:edit:shop", "service account tokens", "Rotate CA")
 }
 
 func TestBudgetsAreShownWithWhatIsLeft(t *testing.T) {
@@ -389,7 +389,7 @@ func TestRemovingADeadEtcdMemberNeedsItsNameAndQuorum(t *testing.T) {
 	l.get(t, "/clusters/big/settings?ask=etcd", http.StatusOK).assertText(t, "No control plane listed its members", "Remove gone-1 from etcd…")
 	action := "/clusters/" + c.ID + "/etcd/remove?member=gone-1"
 	p := l.get(t, action, http.StatusOK)
-	p.assertText(t, "of the 1 that remain, 1 have to run")
+	p.assertText(t, "of the remaining 1, 1 must be running")
 	p = l.submit(t, p, action, url.Values{"confirm": {"gone"}}, http.StatusUnprocessableEntity)
 	p.assertText(t, "gone-1")
 	p = l.submit(t, p, action, url.Values{"confirm": {"gone-1"}}, http.StatusPreconditionFailed)

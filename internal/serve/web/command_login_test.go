@@ -73,7 +73,7 @@ func TestTheCommandLineLogsInThroughTheBrowser(t *testing.T) {
 	if code := <-exit; code != 0 {
 		t.Fatalf("login ends with %d", code)
 	}
-	if out := runCommand(t, 0, "whoami"); !strings.Contains(out, "administrator with secrets everywhere") {
+	if out := runCommand(t, 0, "whoami"); !strings.Contains(out, "administrator with secrets globally") {
 		t.Errorf("whoami:\n%s", out)
 	}
 

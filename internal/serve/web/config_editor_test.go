@@ -103,11 +103,11 @@ func TestTheEditorReportsWhatWouldBeRefused(t *testing.T) {
 	}
 
 	got = check("clusterName: home\nnodes: []\n")
-	if p := got.Problems; len(p) == 0 || !strings.Contains(p[0].Message, "it is a talconfig.yaml of talhelper") || !strings.Contains(p[0].Instead, "talhelper genconfig") {
+	if p := got.Problems; len(p) == 0 || !strings.Contains(p[0].Message, "it is a talhelper talconfig.yaml") || !strings.Contains(p[0].Instead, "talhelper genconfig") {
 		t.Errorf("another tool's: %+v", got.Problems)
 	}
 	got = check("apiVersion: v1alpha1\nkind: KubeNodeConfig\nlabels: {a: b}\n")
-	if p := got.Problems; len(p) == 0 || p[0].Line != 2 || !strings.Contains(p[0].Message, "known since Talos v1.14") || !strings.Contains(p[0].Instead, "machine.nodeLabels") {
+	if p := got.Problems; len(p) == 0 || p[0].Line != 2 || !strings.Contains(p[0].Message, "requires Talos v1.14") || !strings.Contains(p[0].Instead, "machine.nodeLabels") {
 		t.Errorf("too new: %+v", got.Problems)
 	}
 

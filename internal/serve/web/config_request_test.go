@@ -20,7 +20,7 @@ func TestAServerThatAsksForAConfigSaysSo(t *testing.T) {
 	l.app.Handler.ServeHTTP(httptest.NewRecorder(), r)
 
 	waitForEvent(t, events, "patch", "db-1 is requesting a machine config")
-	for _, path := range []string{"/servers/db-1", "/events"} {
-		l.get(t, path, http.StatusOK).assertText(t, "is requesting a machine config", "server install db-1")
+	for path, text := range map[string]string{"/servers/db-1": "is requesting a machine config", "/events": "requested a machine config"} {
+		l.get(t, path, http.StatusOK).assertText(t, text, "server install db-1")
 	}
 }

@@ -27,7 +27,7 @@ func TestAPatchIsSavedAfterAPreview(t *testing.T) {
 	p.assertText(t, "Nothing is saved yet", "This changes the machine config of 3 servers; no node will reboot", "fabric-cp-1", "fabric-worker-1", "fabric-worker-2", "vm.max_map_count")
 	l.get(t, at, http.StatusOK).assertText(t, "No patches yet")
 	look := l.submitForm(t, p, "preview-form", at+"/plan", url.Values{"server": {f.servers[1].ID}})
-	look.assertText(t, "The config that fabric-worker-1 would get", `config fabric-base, patch "sysctls"`)
+	look.assertText(t, "Preview for fabric-worker-1", `config fabric-base, patch "sysctls"`)
 	values := defaultFormValues(p.byID("preview-form"))
 	values.Set("server", f.servers[1].ID)
 	r, err := l.browser.PostForm(l.server.URL+at+"/try", values) // no Talos runs there

@@ -35,7 +35,7 @@ func TestAnUploadedExtensionLeadsToItsPlan(t *testing.T) {
 	upload(at, make([]byte, 2*page.MaxFormBytes), http.StatusUnprocessableEntity).assertText(t, "not a tar, tar.gz or zip archive")
 	faulty := managetest.ExtensionArchive(t, "hello", "v1", managetest.WithFile(t, "rootfs/etc/<b>", "x"), managetest.WithFile(t, "rootfs/usr/lib/modules/a.ko", "x"))
 	upload(at, faulty.Bytes(), http.StatusUnprocessableEntity).
-		assertText(t, "The extension was rejected", "rootfs/etc/<b>: an extension may not have a file here", "only kernel modules that were signed", "Upload and validate")
+		assertText(t, "The extension was rejected", "rootfs/etc/<b>: extensions cannot have files at this path", "only kernel modules that were signed", "Upload and validate")
 
 	first := managetest.AddExtension(t, l.app.Manager, "hello", "v1")
 	changed := managetest.ExtensionArchive(t, "hello", "v1", managetest.WithFile(t, "rootfs/usr/local/share/a", "x")).Bytes()
@@ -68,13 +68,13 @@ func TestClustersAndServersShowTheirExtensions(t *testing.T) {
 	l.get(t, "/clusters/prod", http.StatusOK).assertText(t, "hello v1 On 2 of 3 nodes Remove…", "hello v2 On 0 of 7 nodes Only for prod-w-", "and 2 more")
 	l.get(t, "/servers/"+nodes[1].ID, http.StatusOK).assertText(t, "hello v1 Installed From cluster prod Status and logs of ext-hello")
 	l.get(t, "/servers/"+nodes[3].ID, http.StatusOK).assertText(t, "hello v2 Version mismatch Remove…")
-	l.get(t, "/clusters/prod/upgrade?talos=current", http.StatusOK).assertText(t, "The same version Only the schematic and the extensions change")
+	l.get(t, "/clusters/prod/upgrade?talos=current", http.StatusOK).assertText(t, "Current version Only the schematic and the extensions change")
 	l.get(t, "/clusters/other/extension/remove", http.StatusOK).assertText(t, "other has no custom extensions")
 	if text := l.get(t, "/clusters/other", http.StatusOK).text(); strings.Contains(text, "Custom extensions") {
 		t.Errorf("a cluster without extensions has their card: %s", text)
 	}
 	for path, want := range map[string]bool{"/clusters/prod": true, "/clusters/other": false, "/servers/" + nodes[1].ID: false, "/servers/" + nodes[3].ID: true} {
-		if got := strings.Contains(l.get(t, path, http.StatusOK).text(), "Remove an extension…"); got != want {
+		if got := strings.Contains(l.get(t, path, http.StatusOK).text(), "Remove extension…"); got != want {
 			t.Errorf("%s offers to remove an extension: %v", path, got)
 		}
 	}

@@ -48,7 +48,7 @@ func TestTheFirstClusterIsMadeByFormsAlone(t *testing.T) {
 		}
 	}
 	p = l.get(t, "/install/plan?server="+l.serverNamed(t, "control-plane-1").ID+"&server="+l.serverNamed(t, "worker-1").ID, http.StatusOK)
-	p.assertText(t, "Install Talos on 2 servers of prod", "Restart worker-1 and inspect its disks")
+	p.assertText(t, "Install Talos on 2 servers in prod", "Restart worker-1 and inspect its disks")
 }
 
 func TestARefusedFormKeepsWhatWasTyped(t *testing.T) {
@@ -193,7 +193,7 @@ func TestQuestionsAreAnsweredAndOperationsStopped(t *testing.T) {
 		t.Error("a cancelled operation can be cancelled")
 	}
 	p = l.get(t, "/operations/"+failed.ID, http.StatusOK)
-	p.assertText(t, "Stopped at “write the image”", "Write the image: the disk is gone", "Look at the server's disks")
+	p.assertText(t, "Failed at “write the image”", "Write the image: the disk is gone", "Look at the server's disks")
 	l.submit(t, p, "/operations/"+failed.ID+"/retry", nil, http.StatusPreconditionFailed).assertText(t, "is already a node of its cluster")
 	must(t, l.store.SetState(t.Context(), failed.ServerID, fleet.Ready, fleet.Broken))
 	for range 2 { // a double click
@@ -254,8 +254,8 @@ func TestAccountsAreCheckedAndSynced(t *testing.T) {
 	p := l.get(t, "/accounts", http.StatusOK)
 	p.assertText(t, "Not synced")
 	p = l.submit(t, p, "/accounts/"+robot.ID+"/check", nil, http.StatusOK)
-	p.assertText(t, "The credentials of robot work")
-	l.submit(t, p, "/accounts/"+cloud.ID+"/sync", nil, http.StatusOK).assertText(t, "cloud lists 1 server", "Works")
+	p.assertText(t, "The credentials of robot are valid")
+	l.submit(t, p, "/accounts/"+cloud.ID+"/sync", nil, http.StatusOK).assertText(t, "cloud lists 1 server", "Connected")
 	p = l.get(t, "/servers", http.StatusOK)
 	p.assertNoText(t, "a-1")
 	l.submit(t, p, "/servers/sync", nil, http.StatusOK).assertText(t, "Synced all accounts: 2 servers listed", "a-1", "b-1")

@@ -23,7 +23,7 @@ func TestInstallsAreAnsweredSideBySide(t *testing.T) {
 
 	path := "/installs?" + url.Values{"operation": ids}.Encode()
 	p := l.get(t, path, http.StatusOK)
-	p.assertText(t, "1 awaiting input", "2 stopped", "1 under way", "Waiting for the image to be written", "500 MB of 1 GB", "To continue, answer with S123", "Etcd of prod")
+	p.assertText(t, "1 awaiting input", "2 failed", "1 in progress", "Waiting for the image to be written", "500 MB of 1 GB", "To continue, answer with S123", "etcd of prod")
 	p = l.submit(t, p, "/operations/"+ids[1]+"/answer", nil, http.StatusUnprocessableEntity)
 	p.assertText(t, "An answer is required", "1 awaiting input", "server-1")
 

@@ -35,7 +35,7 @@ func TestANotifierIsAddedOnceATestMessageArrived(t *testing.T) {
 	defer chat.Close()
 	fill := url.Values{"name": {"ops"}, "kind": {"slack"}, "address": {chat.URL + "/services/secret"}, "quiet": {"daily 22:00-07:00"}, "zone": {"Europe/Berlin"}}
 	p := l.submit(t, l.get(t, "/notifiers", http.StatusOK), "/notifiers", fill, http.StatusServiceUnavailable)
-	p.assertText(t, "answers 404 Not Found", "No alert channels yet")
+	p.assertText(t, "returned 404 Not Found", "No alert channels yet")
 
 	status = http.StatusOK
 	p = l.submit(t, p, "/notifiers", fill, http.StatusOK)
@@ -50,13 +50,13 @@ func TestANotifierIsAddedOnceATestMessageArrived(t *testing.T) {
 
 	status = http.StatusGone
 	p = l.submit(t, p, change, url.Values{"address": {chat.URL + "/other"}}, http.StatusServiceUnavailable)
-	p.assertText(t, "answers 410 Gone")
+	p.assertText(t, "returned 410 Gone")
 	is, err := l.store.Notifier(t.Context(), n.ID)
 	must(t, err)
 	if is.Name != "night" || is.Address != n.Address || is.Problem != "" {
 		t.Errorf("a change that was refused made it %+v", is)
 	}
 	p = l.submit(t, p, "/notifiers/"+n.ID+"/test", nil, http.StatusServiceUnavailable)
-	p.assertText(t, "Delivery failed", "answers 410 Gone")
+	p.assertText(t, "Delivery failed", "returned 410 Gone")
 	l.submit(t, p, "/notifiers/"+n.ID+"/remove", nil, http.StatusOK).assertText(t, "No alert channels yet")
 }

@@ -59,12 +59,12 @@ func TestTheDrawerUpdatesRunningOperationsLive(t *testing.T) {
 	b.CheckAccessibility()
 	six := l.serverNamed(t, "server-6")
 	l.addOperation(t, fleet.Operation{Kind: "server.rescue", ServerID: six.ID}, workflow.Change{State: fleet.Running, Step: ptr("ask for the rescue system")})
-	b.WaitForText("Boot the rescue system on server-6", "Ask for the rescue system")
+	b.WaitForText("Boot rescue system on server-6", "Activate the rescue system")
 	b.ClickText("Close")
 	b.WaitUntil("it is closed", `!document.querySelector("#drawer").open`)
 	phone := l.openTab(t, webtest.Options{Phone: true, Dark: true}, "/clusters")
 	phone.Click("#running")
-	phone.WaitForText("Boot the rescue system on server-6")
+	phone.WaitForText("Boot rescue system on server-6")
 	phone.CheckAccessibility()
 }
 

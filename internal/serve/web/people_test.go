@@ -60,7 +60,7 @@ func TestAnInvitedPersonSetsUpPasswordAndSecondFactor(t *testing.T) {
 	b.Type("#invitation-new-password", ownPassword)
 	b.Type("#invitation-repeated-password", ownPassword)
 	b.ClickText("Set password and log in")
-	b.WaitForText("anna@example.com: reader everywhere", "This session")
+	b.WaitForText("anna@example.com: reader globally", "This session")
 
 	b.ClickText("Set up 2FA")
 	b.WaitUntil("the QR code", `document.querySelector('img[alt^="QR code"]').naturalWidth > 100`)

@@ -21,7 +21,7 @@ func TestAPlanCountsTheNodesThatAnApplyWouldReboot(t *testing.T) {
 
 	at := "/configs/" + f.config.ID
 	patch := url.Values{"name": {"motd"}, "text": {"machine: {files: [{path: /var/etc/motd, op: create, permissions: 0o644, content: hello}]}"}}
-	l.submit(t, l.get(t, at+"/edit", http.StatusOK), at+"/plan", patch, http.StatusOK).assertText(t, "3 servers change; 1 node will reboot when you apply it")
+	l.submit(t, l.get(t, at+"/edit", http.StatusOK), at+"/plan", patch, http.StatusOK).assertText(t, "3 servers; 1 node will reboot when you apply it")
 }
 
 func TestAHalfDoneUpgradeOfKubernetesShows(t *testing.T) {
@@ -30,6 +30,6 @@ func TestAHalfDoneUpgradeOfKubernetesShows(t *testing.T) {
 	f := l.newConfigFixture(t, "fabric")
 	must(t, l.store.SetKubernetesVersions(t.Context(), f.cluster, "v1.36.0", "v1.36.1", fleet.KubernetesUpgrade{Version: "v1.36.1", Components: []string{fleet.APIServer}}))
 	for _, at := range []string{"/clusters", "/clusters/" + f.cluster.ID} {
-		l.get(t, at, http.StatusOK).assertText(t, "v1.36.0, v1.36.1 wanted (partially upgraded to v1.36.1)")
+		l.get(t, at, http.StatusOK).assertText(t, "v1.36.0, v1.36.1 requested (partially upgraded to v1.36.1)")
 	}
 }

@@ -40,7 +40,7 @@ func TestARecipeIsPreviewedBeforeItIsApplied(t *testing.T) {
 
 	p := l.get(t, to+"?layer=role/prod/worker", http.StatusOK)
 	p.assertText(t, "WireGuard", "Risks", "The MTU must be 80 less", "Default: 1320")
-	if p.hasForm("apply") || strings.Contains(p.text(), "Put it into") {
+	if p.hasForm("apply") || strings.Contains(p.text(), "Add to ") {
 		t.Error("it can be applied before it was looked at")
 	}
 	p = l.submit(t, p, to, url.Values{"p_mtu": {"1400"}, "do": {"preview"}}, http.StatusOK)
@@ -160,7 +160,7 @@ func TestRecipesSchematicsAndRulesByClicks(t *testing.T) {
 	b.Type("#recipe-p_registry", "r.example.com")
 	b.Type("#recipe-p_username", "ci")
 	b.ClickText("Preview changes")
-	b.WaitForText("It is missing: write the password of the user")
+	b.WaitForText("A value is required: specify the password")
 	b.Type("#recipe-p_password", "open-sesame-4711")
 	b.ClickText("Preview changes")
 	b.WaitForText("Preview of cluster prod", "3 servers", "RegistryAuthConfig")

@@ -89,14 +89,14 @@ func TestARestoreTestIsRecordedAndDoesNotKeepTheKey(t *testing.T) {
 	p := l.get(t, form, http.StatusOK)
 	assertErrorAt(t, l.submit(t, p, form, nil, http.StatusUnprocessableEntity), "restore-file", "Choose the key file")
 	assertErrorAt(t, l.submit(t, p, form, url.Values{"text": {secret[:60]}}, http.StatusUnprocessableEntity), "restore-text", "incomplete")
-	assertErrorAt(t, l.upload(t, form, []byte(other), url.Values{"text": {secret}}, http.StatusUnprocessableEntity), "restore-file", "does not open the backup")
+	assertErrorAt(t, l.upload(t, form, []byte(other), url.Values{"text": {secret}}, http.StatusUnprocessableEntity), "restore-file", "cannot decrypt the backup")
 	assertErrorAt(t, l.upload(t, form, make([]byte, 1<<20), nil, http.StatusUnprocessableEntity), "restore-file", "too large")
 
 	l.upload(t, form, []byte("\ufeff"+secret+"\r\n"), nil, http.StatusOK)
-	l.waitForRestoreTest(t).assertText(t, "Not started", "cannot be fetched", "talos-manager cluster backup test prod --identity prod-backup.key")
+	l.waitForRestoreTest(t).assertText(t, "Not started", "cannot pull", "talos-manager cluster backup test prod --identity prod-backup.key")
 	must(t, os.Truncate(file, 1000))
 	l.submit(t, p, form, url.Values{"text": {secret}}, http.StatusOK)
-	l.waitForRestoreTest(t).assertText(t, "Failed", "it has changed since it was made", "Back up again…")
+	l.waitForRestoreTest(t).assertText(t, "Failed", "it has changed since it was created", "Back up again…")
 
 	l.get(t, l.at+"/backups", http.StatusOK).assertText(t, "Failed", "Not started", "By admin, with prod.tar.age")
 	l.assertNotKept(t, secret[16:60])

@@ -35,7 +35,7 @@ func TestEachRoleInABrowser(t *testing.T) {
 	b.Navigate("/servers")
 	b.SendKeys("jx") // a reader's rows have no checkbox
 	b.Navigate("/clusters/prod/delete")
-	b.WaitForText("Permission denied", "This requires the role administrator in cluster prod, and rita is reader everywhere", "Ask a user with that role: admin")
+	b.WaitForText("Permission denied", "This requires the role administrator in cluster prod, but rita is reader globally", "Ask a user with that role: admin")
 
 	otto.switchTo(b, "/operations/"+l.operationsOf(t, "server-1")[0].ID)
 	b.ClickText("Cancel")

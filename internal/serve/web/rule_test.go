@@ -50,7 +50,7 @@ func TestTheServersOfARuleAreShownAsTheyChange(t *testing.T) {
 	_, err := l.app.Manager.AddRule(t.Context(), "admin", fleet.Rule{Match: "db", Labels: map[string]string{"tier": "database"}})
 	must(t, err)
 	p := l.get(t, "/rules?match=db-2", http.StatusOK)
-	p.assertText(t, "No server matches “db-2” now")
+	p.assertText(t, "No server matches “db-2” yet")
 	events := l.openStream(t, p)
 	l.storeServers(t, robot, fleet.Server{ProviderID: "1", Name: "db-1"}, fleet.Server{ProviderID: "2", Name: "db-2"})
 	waitForEvent(t, events, "patch", "db-1, db-2")
@@ -80,7 +80,7 @@ func TestAnEditedRuleKeepsItsPosition(t *testing.T) {
 		t.Errorf("what was typed is gone: %v", is)
 	}
 
-	l.submit(t, p, at, oneValue("name", "web"), http.StatusConflict).assertText(t, `a rule "web" already`)
+	l.submit(t, p, at, oneValue("name", "web"), http.StatusConflict).assertText(t, `Rule "web" already exists`)
 	l.submit(t, p, at, url.Values{"name": {"first"}, "match": {"1"}, "labels": {"tier=first"}, "taints": {""}}, http.StatusOK).assertText(t, "Saved the rule “first”", "tier=first")
 	after, err := l.store.Rules(t.Context(), "")
 	must(t, err)
@@ -111,7 +111,7 @@ func TestARuleIsSwitchedAfterALookAtItsServers(t *testing.T) {
 	p.assertText(t, "db-1: no change until installed or adopted", "rule enable db --dry-run")
 	wantOff(true)
 
-	l.submit(t, p, at+"/on", nil, http.StatusOK).assertText(t, "Switched on the rule “db”")
+	l.submit(t, p, at+"/on", nil, http.StatusOK).assertText(t, "Enabled the rule “db”")
 	wantOff(false)
 	l.get(t, at, http.StatusOK).assertText(t, "Disable…")
 	l.submit(t, l.get(t, at+"/off", http.StatusOK), at+"/off", nil, http.StatusOK)

@@ -70,7 +70,7 @@ func TestExtensionsAreFilteredAndPickedWithoutJavaScript(t *testing.T) {
 	fill.Set("kernelArgs", "talos.config=https://user:secret-4711@example.com/")
 	fill.Set("name", "secret")
 	p = l.submit(t, l.get(t, "/schematics/new", http.StatusOK), "/schematics", fill, http.StatusPreconditionFailed)
-	if p.assertText(t, "anybody who knows the id of the schematic can read it"); l.hasSchematic(t, "secret") {
+	if p.assertText(t, "anyone with the schematic ID can read it"); l.hasSchematic(t, "secret") {
 		t.Error("a schematic with a secret is kept")
 	}
 }
@@ -102,7 +102,7 @@ func TestASchematicIsChangedAndWhatTheFormDoesNotShowStays(t *testing.T) {
 	p.assertText(t, "quiet")
 	p.assertNoText(t, "siderolabs/zfs")
 	p = l.submit(t, l.get(t, at+"/edit?as=yaml", http.StatusOK), at, url.Values{"yaml": {"customisation: {}"}, "do": {"save"}}, http.StatusUnprocessableEntity)
-	p.assertText(t, "there is no field customisation", "customization")
+	p.assertText(t, "unknown field customisation", "customization")
 
 	if typed := defaultFormValues(p.form(t, at)).Get("yaml"); typed != "customisation: {}" {
 		t.Errorf("what was typed is %q now", typed)
@@ -118,7 +118,7 @@ func TestASchematicInUseIsNotDeleted(t *testing.T) {
 	_, err = l.app.Manager.UpdateCluster(t.Context(), "admin", c.ID, client.ClusterChange{Schematic: &v.ID})
 	must(t, err)
 	p := l.get(t, "/schematics/"+v.ID, http.StatusOK)
-	p.assertText(t, "prod", "worker-1", "given to its cluster", "Used by prod, 2 servers")
+	p.assertText(t, "prod", "worker-1", "assigned to its cluster", "Used by prod, 2 servers")
 	if p.hasForm("/schematics/" + v.ID + "/delete") {
 		t.Error("what is in use can be deleted")
 	}

@@ -32,7 +32,7 @@ func TestEveryPageOffersTheServersThatANameMeans(t *testing.T) {
 	for _, address := range addresses {
 		t.Run(address, func(t *testing.T) {
 			p := l.get(t, strings.Replace(address, "%", "twin", 1), http.StatusConflict)
-			p.assertText(t, "Which server?", "heir (node twin of cluster prod", "twin (in no cluster")
+			p.assertText(t, "Which server?", "heir (node twin of cluster prod", "twin (unassigned")
 			for _, id := range []string{old.ID, heir.ID} {
 				if !p.linksTo(strings.Replace(p.path, "twin", id, 1)) {
 					t.Errorf("no link for %s", id)

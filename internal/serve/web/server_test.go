@@ -40,7 +40,7 @@ func TestDisksAreDrawnWithWhatIsOnThem(t *testing.T) {
 		"nvme1n1": {4, []string{"Changed by an install", "RAID array md0 raid1 loses a member: it is degraded", "its data is lost"}},
 		"sda":     {4, []string{"EPHEMERAL", "Talos of node node-of-somebody in cluster elsewhere (https://10.9.8.7:6443)", "has a boot sector", "META on partition 2", "are hidden; nothing of it is lost"}},
 		"sdb":     {4, []string{"LVM vg0", "LUKS 7d1f", "ZFS tank", "Ceph osd.3", "ceph_bluestore on sdb4"}},
-		"sdc":     {1, []string{"blank", "EPHEMERAL disk", "On it: Blank"}},
+		"sdc":     {1, []string{"blank", "EPHEMERAL disk", "Contents: Blank"}},
 	} {
 		drawn := p.byID("disk-" + disk)
 		if drawn == nil {
@@ -65,11 +65,11 @@ func TestDisksAreDrawnWithWhatIsOnThem(t *testing.T) {
 		}
 	}
 
-	p.assertText(t, "An install writes Talos to nvme0n1", "does not allow this: needs confirmation", "The rescue system of server used-1 lacks mdadm. To continue, log in to it (talos-manager server ssh used-1) and install the missing programs", "Arrays, volumes and pools")
+	p.assertText(t, "An install writes Talos to nvme0n1", "does not allow this: needs confirmation", "The rescue system of server used-1 lacks mdadm. To continue, log in to it (talos-manager server ssh used-1) and install the missing tools", "Arrays, volumes and pools")
 	overview := l.get(t, "/servers/used-1", http.StatusOK)
 	overview.assertText(t, "Detected changes", "was replaced by naa.02", "Talos last ran with UUID 4c4c4544-0051-3610-8052-b4c04f4a9999", "current boot", "off by 1 min 35 s")
 	overview.assertNoText(t, "perl")
-	if strings.Contains(textOf(p.byID("disk-sdc")), "What an install") {
+	if strings.Contains(textOf(p.byID("disk-sdc")), "by an install") {
 		t.Error("a disk that an install leaves alone has a fate")
 	}
 
@@ -212,7 +212,7 @@ func TestAChangeReachesTheTabsOfAServer(t *testing.T) {
 	events := l.openStream(t, l.get(t, page+"/history", http.StatusOK))
 	l.addOperation(t, fleet.Operation{Kind: "server.rescue", ServerID: s.ID}, workflow.Change{State: fleet.Running})
 
-	if e, _ := waitForEvent(t, events, "patch", "Boot the rescue system</a>"); rootID(t, e) != "server-history" {
+	if e, _ := waitForEvent(t, events, "patch", "Boot rescue system</a>"); rootID(t, e) != "server-history" {
 		t.Errorf("patched %s", rootID(t, e))
 	}
 	events = l.openStream(t, l.get(t, page+"/events", http.StatusOK))

@@ -63,7 +63,7 @@ func TestATokenIsShownOnce(t *testing.T) {
 	}
 
 	p = l.get(t, "/tokens", http.StatusOK)
-	if p.assertText(t, "ci", "Reader everywhere"); strings.Contains(p.source, text) {
+	if p.assertText(t, "ci", "Reader globally"); strings.Contains(p.source, text) {
 		t.Error("the token is shown again")
 	}
 	tokens, err := l.store.Tokens(t.Context())

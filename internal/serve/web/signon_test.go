@@ -90,7 +90,7 @@ func TestSingleSignOnFromTheFirstLoginToTheRemoval(t *testing.T) {
 	p := admin.get(t, "/single-sign-on", http.StatusOK)
 	p.assertText(t, "/firm/ops", "preferred_username")
 	p.assertNoText(t, signontest.ClientSecret)
-	admin.submit(t, p, "/single-sign-on/groups", url.Values{"name": {"/firm/ops"}, "role": {"reader"}}, http.StatusOK).assertText(t, "are now reader everywhere")
+	admin.submit(t, p, "/single-sign-on/groups", url.Values{"name": {"/firm/ops"}, "role": {"reader"}}, http.StatusOK).assertText(t, "are now reader globally")
 	anna.get(t, "/servers", http.StatusOK)
 	anna.get(t, "/single-sign-on", http.StatusForbidden)
 	for _, foreign := range []string{"//other.example", `/\other.example`, "https://other.example"} {
@@ -113,7 +113,7 @@ func TestSingleSignOnFromTheFirstLoginToTheRemoval(t *testing.T) {
 
 	_, _, err := admin.app.Access.RemovePerson(t.Context(), "anna")
 	must(t, err)
-	anna.signOn(t, provider, "anna", "/servers", http.StatusForbidden).assertText(t, "has removed anna")
+	anna.signOn(t, provider, "anna", "/servers", http.StatusForbidden).assertText(t, "removed anna")
 	admin.submit(t, admin.get(t, "/single-sign-on", http.StatusOK), "/single-sign-on/identities/anna/unblock", nil, http.StatusOK)
 	anna.signOn(t, provider, "anna", "/servers", http.StatusOK)
 

@@ -88,7 +88,7 @@ func TestOperationsStoppedForOneReasonShareAButton(t *testing.T) {
 	b.Navigate("/run?op=" + strings.Join(failed, "&op="))
 	b.WaitForText("0 of 5 done", "Install Talos failed at “reach the rescue system” on 5 servers")
 	b.ClickText("Retry all 5")
-	b.WaitForText("Retried: 4 servers; 1 server refused: server web-4 belongs to another cluster")
+	b.WaitForText("Retried: 4 servers; 1 server refused: server web-4 has changed clusters")
 	for i, id := range failed {
 		if op, err := l.store.Operation(t.Context(), id); err != nil || op.State.IsFinal() != (i == 4) {
 			t.Errorf("install %d is %s, %v", i, op.State, err)

@@ -97,7 +97,7 @@ func TestEverythingWorksWithoutJavaScript(t *testing.T) {
 	b.SendKeys("server-6\r")
 	b.WaitForText("Search for server-6")
 	b.Click("main .hit")
-	b.WaitForText("are not known yet")
+	b.WaitForText("Not inspected yet")
 	b.Navigate("/clusters")
 	b.ClickText("Create a cluster")
 	b.Click("#cluster-name")

@@ -76,7 +76,7 @@ func TestADayListsCausesAndTheHistoryKeepsTheirSymptoms(t *testing.T) {
 	}, nil, nil))
 
 	p := l.get(t, "/clusters/prod?at="+noon.Format(time.DateOnly), http.StatusOK)
-	p.assertText(t, "Fault "+nodes[0].Name+": the Talos API is unreachable", "Fault The endpoint is unreachable",
+	p.assertText(t, "Problem "+nodes[0].Name+": the Talos API is unreachable", "Problem The endpoint is unreachable",
 		"Kubernetes API: unavailable", "an hour before Ongoing", "PLEG is not healthy Ongoing")
 	details := []string{"dial tcp Ongoing", "NodeStatusUnknown Ongoing", "some members run Ongoing"}
 	p.assertNoText(t, details...)

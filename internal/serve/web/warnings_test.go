@@ -18,7 +18,7 @@ func TestAWarningShowsWhereAPatchIsWrittenPlannedAndUsed(t *testing.T) {
 	t.Parallel()
 	const (
 		label   = "machine:\n  nodeLabels:\n    node-role.kubernetes.io/db: ''\n"
-		warning = "a worker may not give itself the label node-role.kubernetes.io/db"
+		warning = "a worker cannot self-assign the label node-role.kubernetes.io/db"
 		way     = "rule create --match NAME --label node-role.kubernetes.io/db="
 	)
 	l := newLab(t)
@@ -40,7 +40,7 @@ func TestAWarningShowsWhereAPatchIsWrittenPlannedAndUsed(t *testing.T) {
 func TestTheWarningsOfManyServersArriveByTheStreamOrOnRequest(t *testing.T) {
 	tier.Race(t)
 	t.Parallel()
-	const warning = "a worker may not give itself the label"
+	const warning = "a worker cannot self-assign the label"
 	l := newLab(t)
 	robot, _ := l.addAccounts(t)
 	cluster, err := l.app.Manager.CreateCluster(t.Context(), "admin", client.NewCluster{Name: "prod", Endpoint: "https://203.0.113.5:6443", TalosVersion: "v1.13.3", KubernetesVersion: "v1.36.0"})

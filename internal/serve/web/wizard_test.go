@@ -130,7 +130,7 @@ func TestTheWizardLeadsFromFreeServersToInstalls(t *testing.T) {
 	p = l.get(t, p.path, http.StatusOK)
 	p.assertText(t, "accounts 400 GB ext4", "serial BLANK-worker-02", "2 servers done in")
 	options := url.Values{"boot": {"kexec"}, "delivery": {"push"}, "viaManager": {"true"}, "overrideUUID": {"true"}, "staticNetwork": {"true"}}
-	l.submit(t, p, "/install/start", options, http.StatusOK).assertText(t, "0 of 2 done", "Etcd of prod")
+	l.submit(t, p, "/install/start", options, http.StatusOK).assertText(t, "0 of 2 done", "etcd of prod")
 	got := l.queuedInstallOptions(t, plane)
 	got.Confirmed = ""
 	if want := (install.Options{DiskPolicy: fleet.CleanOnly, Boot: fleet.BootKexec, Delivery: fleet.Push, ViaManager: true, OverrideUUID: true, StaticNetwork: true}); got != want {
@@ -165,7 +165,7 @@ func TestDeletingDataNeedsTheNameAndTheDisksThatWereShown(t *testing.T) {
 		facts := diskFacts(worker.Name)
 		change(&facts.Disks[0])
 		must(t, l.store.SetFacts(t.Context(), worker.ID, facts))
-		l.submit(t, p, "/install/start", form, http.StatusConflict).assertText(t, "The disks of worker-1 have changed")
+		l.submit(t, p, "/install/start", form, http.StatusConflict).assertText(t, "The disks of worker-1 changed")
 	}
 	l.assertNoOperations(t)
 
@@ -197,7 +197,7 @@ func TestAPlanForTooManyServersIsRefused(t *testing.T) {
 	for i := range 201 {
 		refs = append(refs, "server-"+strconv.Itoa(i))
 	}
-	l.get(t, "/install/plan?"+url.Values{"server": refs}.Encode(), http.StatusUnprocessableEntity).assertText(t, "nstall Talos on 201 servers", "at most 200")
+	l.get(t, "/install/plan?"+url.Values{"server": refs}.Encode(), http.StatusUnprocessableEntity).assertText(t, "nstall Talos on 201 servers", "the limit is 200")
 }
 
 func TestTheWizardLeavesNodesAlone(t *testing.T) {
@@ -245,9 +245,9 @@ func TestTheGuideAddsBothAccounts(t *testing.T) {
 	l.sim.AddCloud(cloudToken, "worker-1")
 	both := url.Values{"provider": {"both"}, "user": {robotUser}, "password": {robotPassword}, "token": {hetzner.Token("wrong")}}
 	p := l.submit(t, l.get(t, "/", http.StatusOK), "/guide/account", both, http.StatusUnauthorized)
-	p.assertText(t, "knows 1 server, from robot")
+	p.assertText(t, "Found 1 server in robot")
 	if strings.Contains(p.source, robotPassword) || strings.Contains(p.source, both.Get("token")) {
 		t.Error("a secret is shown again")
 	}
-	l.submit(t, p, "/guide/account", oneValue("token", cloudToken), http.StatusOK).assertText(t, "New cluster", "2 servers to choose from")
+	l.submit(t, p, "/guide/account", oneValue("token", cloudToken), http.StatusOK).assertText(t, "New cluster", "2 servers available")
 }

@@ -27,7 +27,7 @@ func TestHintShowsCommandsAsButtonLabels(t *testing.T) {
 	for _, a := range here.remedyActions(t.Context()) {
 		buttons = append(buttons, page.Option{Value: a.Href, Name: a.Label})
 	}
-	if diff := cmp.Diff([]page.Option{{Value: "/servers/db-1/rescue", Name: "Boot the rescue system of db-1…"}, {Value: "/servers/db-2", Name: "To db-2"}}, buttons); diff != "" {
+	if diff := cmp.Diff([]page.Option{{Value: "/servers/db-1/rescue", Name: "Boot the rescue system on db-1…"}, {Value: "/servers/db-2", Name: "View db-2"}}, buttons); diff != "" {
 		t.Errorf("on the page of its server (-want +got):\n%s", diff)
 	}
 }

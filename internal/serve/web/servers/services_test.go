@@ -23,14 +23,14 @@ func TestAServiceThatWaitsForItsConfigLeadsToTheRecipe(t *testing.T) {
 	}
 
 	const link = "/recipes/extension-service-config?as=agent-config&amp;layer=cluster%2Fprod&amp;set=service%3Dagent"
-	if got := html.String(); strings.Count(got, "waits for an ExtensionServiceConfig") != 1 || !strings.Contains(got, link) {
+	if got := html.String(); strings.Count(got, "is waiting for an ExtensionServiceConfig") != 1 || !strings.Contains(got, link) {
 		t.Errorf("want one notice with the link %s: %s", link, got)
 	}
 }
 
 func TestANodeThatDoesNotAnswerIsExplained(t *testing.T) {
 	err := fleet.Errorf(fleet.Unavailable, "%w", status.Error(codes.DeadlineExceeded, "context deadline exceeded"))
-	if n := queryErrorNotice(fleet.Server{Name: "db-1"}, err); n.Text != "db-1 does not answer." || strings.Contains(n.Hint, "rpc error") {
+	if n := queryErrorNotice(fleet.Server{Name: "db-1"}, err); n.Text != "db-1 is unreachable." || strings.Contains(n.Hint, "rpc error") {
 		t.Errorf("%+v", n)
 	}
 }
