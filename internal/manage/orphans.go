@@ -134,6 +134,9 @@ func (m *Manager) markRunningNodes(ctx context.Context, a fleet.Account, items [
 		item := &items[i]
 		isUnassigned := item.Kind == client.IdleServer || item.Kind == string(provider.WholeServer)
 		j := slices.IndexFunc(servers, func(s fleet.Server) bool { return s.ProviderID == item.ID })
+		if item.Kind == client.UnknownServer && j >= 0 && servers[j].IsNode() {
+			item.Next = `it is a running node without an order. Resume its node pool, or use "orphan adopt"`
+		}
 		if !isUnassigned || j < 0 {
 			continue
 		}

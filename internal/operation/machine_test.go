@@ -55,6 +55,7 @@ func TestNodesThatSwappedAddressesAreNotChanged(t *testing.T) {
 				"write META":   n.WriteConfigCode(ctx, "code"),
 				"reboot":       n.Reboot(ctx),
 				"shut down":    n.Shutdown(ctx),
+				"restart":      n.ControlService(ctx, "kubelet", talos.RestartService),
 			} {
 				operationtest.WantError(t, what, err, "is not server worker-1: its number is "+l.Machine(t, "worker-2").Serial, "server sync")
 				if fleet.KindOf(err) != fleet.Refused {

@@ -164,7 +164,9 @@ func (s *Store) failActiveOperations(ctx context.Context, t *tx, reason string) 
 		`DELETE FROM arms WHERE operation_id IN (SELECT id FROM operations WHERE ` + active + `)`,
 		`UPDATE operation_steps SET state = 'failed', finished_at = $1, error = $2
 			WHERE state NOT IN ('succeeded', 'failed', 'cancelled', 'skipped') AND operation_id IN (SELECT id FROM operations WHERE ` + active + `)`,
-		`UPDATE operations SET state = 'failed', error = $2, hint = 'look how its server is now; then retry it, or leave it', question = '',
+		// An approval request has changed nothing, so it must not remain as a failure that only a retry clears.
+		`UPDATE operations SET state = CASE kind WHEN 'cluster.request' THEN 'cancelled' ELSE 'failed' END,
+			error = $2, hint = 'check its server before you retry it', question = '',
 			waiting_for = '', wait_until = 0, holder = '', lease_until = 0, revision = revision + 1, finished_at = $1, updated_at = $1 WHERE ` + active,
 	} {
 		args := []any{now, reason}

@@ -471,3 +471,19 @@ func TestSettingTheClockBackDoesNotExtendAWait(t *testing.T) {
 		mustClaim(t, s, op.ID, "a", now.Add(-time.Hour))
 	})
 }
+
+func TestARestoreCancelsApprovalRequestsAndFailsOtherOperations(t *testing.T) {
+	storetest.EachDatabase(t, func(t *testing.T, db storetest.Database) {
+		source, restored := storetest.SQLite(t).Open(t), db.Open(t)
+		want := map[string]fleet.OperationState{
+			mustCreate(t, source, newOperation("", "c1", "cluster.request")).ID: fleet.Cancelled,
+			mustCreate(t, source, newOperation("s1", "c1", "server.reboot")).ID: fleet.Failed,
+		}
+		requireNoError(t, restored.Restore(t.Context(), source))
+		for id, state := range want {
+			if op := must(restored.Operation(t.Context(), id))(t); op.State != state {
+				t.Errorf("%s is %s, want %s", op.Kind, op.State, state)
+			}
+		}
+	})
+}

@@ -128,7 +128,7 @@ func (e *Engine) RetryFrom(ctx context.Context, id, actor, step string, edits []
 
 	return e.applyRequest(ctx, id, func(op fleet.Operation) (Change, error) {
 		if op.State != fleet.Failed && op.State != fleet.Cancelled {
-			return Change{}, fleet.Errorf(fleet.Conflict, "operation %s is %s: only a failed or cancelled one can be retried", id, op.State)
+			return Change{}, fleet.Errorf(fleet.Conflict, "operation %s has not failed: only a failed or cancelled one can be retried", id)
 		}
 		from := cmp.Or(step, op.Step)
 		c := Change{

@@ -23,7 +23,7 @@ func TestOnlyAnUnusedStockImageIsOverwrittenWithoutAsking(t *testing.T) {
 		asks   bool
 	}{
 		{"as it was ordered", func(*fleet.Facts, *fleet.Disk) {}, "", false},
-		{"somebody worked with it", func(_ *fleet.Facts, d *fleet.Disk) { d.Partitions[0].System.SignOfUse = "somebody has logged in to it" }, "somebody has logged in", true},
+		{"somebody worked with it", func(_ *fleet.Facts, d *fleet.Disk) { d.Partitions[0].System.SignOfUse = "someone has logged in to it" }, "someone has logged in", true},
 		{"somebody's snapshot, or a provider that does not say", func(f *fleet.Facts, _ *fleet.Disk) { f.Image = "" }, "does not report", true},
 		{"a partition more", func(_ *fleet.Facts, d *fleet.Disk) {
 			d.Partitions = append(d.Partitions, fleet.Partition{Number: 16, Name: "sda16", FSType: "ext4"})

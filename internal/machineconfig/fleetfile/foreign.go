@@ -34,7 +34,7 @@ func (r *reader) detectForeign(root *yaml.Node) error {
 	switch {
 	case slices.Contains([]string{"ControlPlane", "Workers", "Machine"}, kind) && !has("apiVersion"),
 		kind == "Cluster" && (section("talos") || section("kubernetes")):
-		return named("an Omni cluster template", "convert it: %s", fleet.Command("import omni", "PATH", "--dir", "FOLDER"))
+		return named("an Omni cluster template", "convert it: %s", fleet.Command("import omni", "PATH", "--dir", "DIR"))
 	case has("apiVersion", "clusters"):
 		return named("a kubeconfig", move)
 	case text("apiVersion") == "v1alpha1" && !has("metadata") && !ours:
@@ -44,9 +44,9 @@ func (r *reader) detectForeign(root *yaml.Node) error {
 	case kind != "":
 		return nil
 	case has("clusterName", "clusterEndpoint"):
-		return named("a topf.yaml", "convert it: %s", fleet.Command("import topf", "PATH", "--dir", "FOLDER"))
+		return named("a topf.yaml", "convert it: %s", fleet.Command("import topf", "PATH", "--dir", "DIR"))
 	case has("clusterName", "nodes"):
-		return named("a talhelper talconfig.yaml", "convert it: %s", fleet.Command("import talhelper", "PATH", "--dir", "FOLDER"))
+		return named("a talhelper talconfig.yaml", "convert it: %s", fleet.Command("import talhelper", "PATH", "--dir", "DIR"))
 	case has("trustdinfo", "certs"):
 		return named("a Talos secrets bundle", "add it to a Secrets document, and reference it in the Cluster: secrets: {secret: NAME}")
 	case has("context", "contexts"):

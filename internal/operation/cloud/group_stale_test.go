@@ -167,6 +167,10 @@ func TestARunningNodeThatTheRecordsLackIsNeitherDeletedNorBoughtAgain(t *testing
 		manager, err := l.Store.ManagerID(ctx)
 		l.must(nil, err)
 		l.Sim.Cloud.SetLabels(l.Machine(t, name), map[string]string{provider.ManagerLabel: manager, provider.OrderLabel: "lost"})
+		orphans, err := l.Manager.Leftovers(ctx, client.LeftoverFilter{Account: "cloud"})
+		if err != nil || len(orphans.Items) != 1 || strings.Contains(orphans.Items[0].Next, "delete") {
+			t.Errorf("a node must be listed, but not offered for deletion: %+v, %v", orphans, err)
+		}
 		l.SetState(t, name, fleet.Known)
 		l.must(l.Store.Assign(ctx, l.ServerID(t, name), fleet.Assignment{}))
 		advanceProvider(t, l.Lab)

@@ -23,8 +23,8 @@ func TestTheUnusedSystemOfACloudServerNeedsNoQuestion(t *testing.T) {
 	}{
 		{"as it was delivered", world.StockSystem{}, ""},
 		{"it was never booted", world.StockSystem{NeverBooted: true}, ""},
-		{"somebody logged in", world.StockSystem{Journal: world.LoginJournal()}, "somebody has logged in to it"},
-		{"it was ordered with work to do", world.StockSystem{UserData: "#cloud-config\npackages: [postgresql]\n"}, "gave it work for its first boot"},
+		{"somebody logged in", world.StockSystem{Journal: world.LoginJournal()}, "someone has logged in to it"},
+		{"it was ordered with work to do", world.StockSystem{UserData: "#cloud-config\npackages: [postgresql]\n"}, "set up with user data"},
 		{"another server's disk", world.StockSystem{ServerID: 7}, "it was not set up for this server alone"},
 	} {
 		t.Run(tc.why, func(t *testing.T) {

@@ -32,7 +32,8 @@ func (o *Operations) checkNodeName(ctx context.Context, req operation.Request) e
 
 	return fleet.Errorf(fleet.Refused, "server %s runs as node %s, but the manager knows it as %s: its pods would stop without a drain", req.Server.Name, name, req.Server.Hostname()).
 		WithCause(fleet.Cause{Code: fleet.CodePods, Servers: []string{req.Server.Name}}).
-		WithHint("drain it manually: %s. Remove any patch that renames the node, and restore its name: %s. Then: %s",
+		WithHint("if the manager was restored, another server may have this address: run `server sync` first. "+
+			"Otherwise, drain it manually: %s. Remove any patch that renames the node, and restore its name: %s. Then: %s",
 			fleet.ExternalCommand("kubectl drain %s --ignore-daemonsets --delete-emptydir-data", name),
 			fleet.Command("server apply", req.Server.Ref(), "--pods=stop"), fleet.ExternalCommand("kubectl delete node %s", name))
 }

@@ -138,7 +138,7 @@ func TestNodesAreQueriedOnRequestOnly(t *testing.T) {
 	l := newLab(t)
 	l.addBigCluster(t)
 	l.get(t, "/clusters/big", http.StatusOK).assertNoText(t, "Node status")
-	l.get(t, "/clusters/big?ask=now", http.StatusOK).assertText(t, "0 of 18 nodes responded, but the Kubernetes API did not", "Unreachable", "connection refused")
+	l.get(t, "/clusters/big?ask=now", http.StatusOK).assertText(t, "0 of 18 nodes responded; the Kubernetes API is unreachable", "Unreachable", "connection refused")
 }
 
 func TestAClustersRecordIsChangedAfterAPreview(t *testing.T) {

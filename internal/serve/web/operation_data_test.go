@@ -31,7 +31,7 @@ func eraseDiskQuestion() *fleet.Question {
 // chooseDiskQuestion returns a question that offers three install disks.
 func chooseDiskQuestion() *fleet.Question {
 	q := eraseDiskQuestion()
-	q.Text, q.Title, q.RequireAll = "On which disk?", "Choose the install disk Server web-7 has 3 disks and none was chosen.", false
+	q.Text, q.Title, q.RequireAll = "On which disk?", "Choose the install disk. Server web-7 has 3 disks and none was chosen.", false
 	q.Disks[1].LosesData = true
 	q.Disks = append(q.Disks, fleet.QuestionDisk{Name: "Z1", Disk: fleet.Disk{Name: "sda", Serial: "Z1", Model: "ST4000NM0245", SizeBytes: 4e12}})
 	q.Answers = append(q.Answers, "Z1")

@@ -2,7 +2,7 @@ name: disk-encryption-rotation
 title: "Disk encryption: key rotation"
 group: disks
 description: |
-  For unmanaged nodes. For managed nodes, change the key in the disk-encryption recipe and run cluster encrypt. Rotates the key of an
+  Rotates disk keys on unmanaged nodes. For managed nodes, change the key in the disk-encryption recipe and run cluster encrypt. Rotates the key of an
   encrypted partition in two steps, each followed by an apply and a reboot: add the new key in a free slot, then remove the old one.
   One key stays unchanged in each step so that Talos can unlock the partition. This recipe lists all keys of the partition, so use it
   instead of the disk-encryption recipe.

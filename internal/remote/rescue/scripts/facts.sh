@@ -183,7 +183,7 @@ image() {
 		echo "used=it was not set up for this server alone"
 		return 0
 	elif [ ! -f "$set/$id/user-data.txt" ] || [ -s "$set/$id/user-data.txt" ]; then
-		echo "used=somebody gave it work for its first boot"
+		echo "used=it was set up with user data"
 		return 0
 	fi
 	for dir in home srv opt root; do
@@ -204,7 +204,7 @@ image() {
 	else
 		timeout 60 grep -aqE 'Accepted [a-z/-]+ for |LOGIN ON ' ./*/*.journal 2>/dev/null
 		case $? in
-		0) echo "used=somebody has logged in to it" ;;
+		0) echo "used=someone has logged in to it" ;;
 		1) echo "untouched=yes" ;;
 		esac
 	fi

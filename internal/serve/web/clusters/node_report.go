@@ -70,7 +70,7 @@ func countAnswers(answers health.ClusterReport) string {
 	if answers.Kubernetes.Problem == "" {
 		return text + ", and so did Kubernetes " + answers.Kubernetes.Version
 	}
-	return text + ", but the Kubernetes API did not"
+	return text + "; the Kubernetes API is unreachable"
 }
 
 func talosStatus(n operation.NodeReport) page.Status {

@@ -150,7 +150,7 @@ func (d *moderniseData) commands() []page.Command {
 }
 
 func (d *moderniseData) sheet() page.Sheet {
-	out := page.Sheet{Name: "old-patches", Columns: []string{"layer", "patch", "talos", "what can be done", "off", "problem"}}
+	out := page.Sheet{Name: "old-patches", Title: "patches", Columns: []string{"layer", "patch", "talos", "what can be done", "off", "problem"}}
 	for _, p := range d.OldPatches {
 		out.Rows = append(out.Rows, []string{p.Layer, p.Patch, p.Version, p.status().Label, strconv.FormatBool(p.Disabled), p.Problem})
 	}
