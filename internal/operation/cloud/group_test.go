@@ -191,7 +191,7 @@ func TestAMemberThatIsTakenOverIsNoLongerSaidToStay(t *testing.T) {
 		l.set(groupOf(1, "old"))
 		l.must(l.Manager.TakeOverLeftover(ctx, "ada", "cloud", l.Server(t, "old").ProviderID, client.LeftoverConsent{Name: "old"}))
 		plan, err := l.Manager.PreviewWorkerGroup(ctx, "prod", "", client.WorkerGroupChange{Count: new(0)})
-		if text := strings.Join(plan.Does, " "); !strings.Contains(text, "old (ready) is deleted") || len(l.group().Members) != 1 {
+		if text := strings.Join(plan.Does, " "); !strings.Contains(text, "old (ready) will be deleted") || len(l.group().Members) != 1 {
 			t.Errorf("the plan says %q of %+v, %v", text, l.group(), err)
 		}
 	})

@@ -69,7 +69,7 @@ func TestAMachineThatIsNotTheServerGetsNothing(t *testing.T) {
 		texts  []string
 	}{
 		{"another board", func(m *world.Machine) { m.SwapBoard("4c4c4544-0042-3510-8050-b4c04f384833") }, []string{
-			"is not server worker-1: its UUID is 4c4c4544-0042-3510-8050-b4c04f384833, not ", "; it has no network card 90:1b:",
+			"is not server worker-1: its UUID is 4c4c4544-0042-3510-8050-b4c04f384833, not ", "; it has no network interface 90:1b:",
 		}},
 		{"another disk", func(m *world.Machine) {
 			m.CutPower()

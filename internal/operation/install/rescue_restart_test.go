@@ -121,7 +121,7 @@ func TestRestartsEscalateForAMachineThatDoesNotComeBack(t *testing.T) {
 			l.Machine(t, "worker-1").SetFaults(func(f *world.Faults) { f.RescueBootHangs = true })
 			l.StartEngine(t, workflow.Options{})
 			op := l.Wait(t, l.StartRescue(t, "worker-1").ID, 60*time.Second)
-			if op.State != fleet.Failed || !strings.Contains(op.Error, "the rescue system of worker-1 did not respond after 2 restarts: hard reset at ") ||
+			if op.State != fleet.Failed || !strings.Contains(op.Error, "the rescue system on worker-1 did not respond after 2 restarts: hard reset at ") ||
 				!strings.Contains(op.Error, ", power cycle at ") || !strings.Contains(op.Hint, "network must be first") {
 				t.Errorf("%s: %s; hint: %s", op.State, op.Error, op.Hint)
 			}

@@ -84,7 +84,7 @@ func checkApplyModes(t *testing.T, l *operationtest.Lab) {
 	// etcd's arguments need a reboot, and the only control plane is not rebooted without consent.
 	l.SetPatch(t, "etcd", "cluster: {etcd: {extraArgs: {quota-backend-bytes: \"4294967296\"}}}")
 	refused(`{"yes": true}`, "has no quorum", "server apply "+name+" --lose-quorum")
-	l.WantLog(t, applyConfig(t, l, "test", name, `{"mode": "no-reboot", "yes": true}`), "Not in effect before the next reboot: cluster.etcd.extraArgs", "server reboot "+name)
+	l.WantLog(t, applyConfig(t, l, "test", name, `{"mode": "no-reboot", "yes": true}`), "Takes effect after the next reboot: cluster.etcd.extraArgs", "server reboot "+name)
 	wantPendingReboot(t, l, name, "cluster.etcd.extraArgs")
 	wantDifferingFields(t, l, name, 0)
 	wantPendingReboot(t, l, name, "cluster.etcd.extraArgs")

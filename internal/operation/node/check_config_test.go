@@ -41,6 +41,6 @@ func TestRebootsAndUpgradesWarnOfAConfigThatFailsAfterTheBoot(t *testing.T) {
 		}
 
 		saveUnchecked("apiVersion: v1alpha1\nkind: RawVolumeConfig\nname: a\nprovisioning: {diskSelector: {match: system_disk}, minSize: 1GiB}\n")
-		wantQuestion(t, l, verb.Upgrade, name, upgrade, "RawVolumeConfig a is never made")
+		wantQuestion(t, l, verb.Upgrade, name, upgrade, "RawVolumeConfig a is never created")
 	})
 }

@@ -46,7 +46,7 @@ func checkReset(t *testing.T, l *operationtest.Lab, name string) {
 		return op
 	}
 	_, err := l.Ops.Start(t.Context(), "test", verb.Reset.Kind, name, []byte(`{"volumes": "u-data"}`))
-	operationtest.WantError(t, "a volume that is not there", err, `no volume "u-data"`, "EPHEMERAL, STATE")
+	operationtest.WantError(t, "a volume that is not there", err, `no separate volume "u-data"`, "EPHEMERAL, STATE")
 	_, err = l.Ops.Start(t.Context(), "test", verb.Reset.Kind, name, []byte(`{"disks": "serial:X", "volumes": "none"}`))
 	operationtest.WantError(t, "a disk that is not there", err, `no other disk "serial:X"`, "besides its system disk")
 

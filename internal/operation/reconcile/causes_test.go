@@ -269,7 +269,7 @@ func TestSituationsAndTheirCauses(t *testing.T) {
 			},
 			{
 				"the port of Talos is closed", func() func() { return l.block(true, false) },
-				"works: Talos Manager has been unable to reach its control planes | Check again",
+				"is running: Talos Manager has been unable to reach its control planes | Check again",
 			},
 			{
 				"the port of Kubernetes is closed", func() func() { return l.block(false, true) },
@@ -308,7 +308,7 @@ func TestSituationsAndTheirCauses(t *testing.T) {
 			},
 			{
 				"the last backup is old", l.ageBackup,
-				"works: There has been no backup | Back up now",
+				"is running: There has been no backup | Back up now",
 			},
 			{
 				"a server was given up as lost", func() func() { return l.giveUp("worker-1") },

@@ -75,7 +75,7 @@ func TestOperationsAreStartedListedAndStopped(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = l.RetryOperation(t.Context(), newest.Items[0].ID)
-	l.assertError(err, client.Conflict, 409, "pending", "")
+	l.assertError(err, client.Conflict, 409, "has not failed", "")
 }
 
 func TestOperationsAskAndAreRetried(t *testing.T) {
