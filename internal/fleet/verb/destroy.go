@@ -76,7 +76,7 @@ var DestroyCluster = Verb{
 		"It is refused if a server is protected at Hetzner, or while a user's operation such as an upgrade is active.",
 		"The cluster record is deleted last, and never while a node is running.",
 	},
-	CancelEffects: []CancelEffect{{nil, "nothing."}, {[]string{"end the groups"}, "the node pools, and the servers already deleted. The others are still billed."}},
+	CancelEffects: []CancelEffect{{nil, "nothing."}, {[]string{"end the groups"}, "the node pools and any deleted servers are gone. The other servers are still billed."}},
 	RetryHelp:     "Continues with the remaining servers.",
 	Page: Page{
 		Label: "Destroy all servers", Heading: "Destroy all servers of %s", Keywords: "delete end cloud hetzner terminate tear down cost",

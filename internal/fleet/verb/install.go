@@ -16,7 +16,7 @@ var Install = Verb{
 	},
 	CancelEffects: []CancelEffect{
 		{nil, "nothing on the disks. If the rescue system was booted, the server stays in it."},
-		{[]string{"write the image", "load Talos' kernel"}, "the old system on the disk, which is partly or fully overwritten. The server is unusable until the install completes."},
+		{[]string{"write the image", "load Talos' kernel"}, "the old system is lost: its disk is partly or fully overwritten. The server is unusable until the install completes."},
 	},
 	RetryHelp:   "A node that is already running is only verified. Otherwise the prechecks run again and the rescue system is rebooted; the confirmed disk stays the same.",
 	RescueSteps: []string{"read the facts", "choose the disk", ApprovalStep, "release the disk", "write the image", "write the boot data"},

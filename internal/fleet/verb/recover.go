@@ -24,7 +24,7 @@ var Recover = Verb{
 	},
 	CancelEffects: []CancelEffect{
 		{nil, "nothing: etcd is unchanged."},
-		{[]string{"delete the data of etcd"}, "the etcd data on the control planes. The snapshot is kept: retry the operation."},
+		{[]string{"delete the data of etcd"}, "the control planes lose their etcd data. The snapshot is kept: retry the operation."},
 		{[]string{"wait for etcd"}, "etcd still starts from the snapshot."},
 	},
 	RetryHelp: "The snapshot is kept. If etcd is not running, its data is deleted and restored again.",

@@ -13,7 +13,7 @@ var RenewEtcd = Verb{
 	},
 	Loses:         "local pod data outside dedicated volumes, images and logs: Talos deletes all of EPHEMERAL, unless etcd has its own partition. etcd resyncs from the other members.",
 	Guards:        append([]string{"A running, voting member is not removed."}, downtimeGuards...),
-	CancelEffects: []CancelEffect{{nil, "nothing: its etcd is unchanged."}, {[]string{"remove it from etcd"}, "the control plane's etcd membership. Run the operation again."}},
+	CancelEffects: []CancelEffect{{nil, "nothing: its etcd is unchanged."}, {[]string{"remove it from etcd"}, "the control plane is no longer an etcd member. Run the operation again."}},
 	RetryHelp:     "Starts over, unless the node is back.",
 	Duration:      6 * time.Minute,
 	Page: Page{

@@ -189,7 +189,7 @@ func (o *Operations) confirmImportedClusterIsGone(ctx context.Context, run *work
 		return o.Store.SetSetting(ctx, manage.RanElsewhereKey(cluster), "")
 	}
 	return workflow.Ask(fleet.Question{Title: fmt.Sprintf("Bootstrap cluster %s again with no data?", cluster.Name), Answers: []string{cluster.Name}, Text: fmt.Sprintf(
-		"Cluster %s had nodes before it was imported, and none of its old control planes is reachable. If one is still running, a bootstrap splits the cluster: cancel "+
+		"Cluster %s had nodes before it was imported, and none of its old control planes is reachable. If one is still running, a bootstrap splits the cluster: cancel this operation "+
 			"and adopt that server. If all are wiped or permanently powered off, answer %[1]s", cluster.Name)})
 }
 

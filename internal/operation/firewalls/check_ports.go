@@ -36,7 +36,7 @@ func (c *firewallCheck) portsOf(role fleet.Role) (all []checkedPort) {
 			all = append(all, checkedPort{service, protocol, port, client.CheckNotTried})
 		}
 	}
-	add("Talos API", fleet.TCP, firewall.TalosPort)
+	add(firewall.TalosAPITitle, fleet.TCP, firewall.TalosPort)
 	add("kubelet", fleet.TCP, firewall.KubeletPort)
 	if role == fleet.ControlPlane {
 		add("Kubernetes API", fleet.TCP, c.apiPort())

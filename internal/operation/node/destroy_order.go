@@ -27,7 +27,7 @@ type ownership struct {
 func (o *Operations) ownershipOf(ctx context.Context, s fleet.Server) (ownership, error) {
 	order, err := manage.OrderOfServer(ctx, o.Store, s)
 	if err != nil || order.ID == "" {
-		return ownership{whyNot: "this manager did not create it"}, err
+		return ownership{whyNot: "this manager has no order for it"}, err
 	}
 	return o.ownershipByOrder(ctx, order)
 }

@@ -267,7 +267,7 @@ func TestServersWithoutAnOrderAreListedAndNotDeleted(t *testing.T) {
 			t.Errorf("%d alerts about %q", alerts(), all)
 		}
 		operationtest.WantError(t, "ordering", project.CheckAllKnown(ctx, l.Now()), "worker-1", "orphan list cloud")
-		l.wantRefusal(verb.Destroy, "worker-1", "did not create it", "")
+		l.wantRefusal(verb.Destroy, "worker-1", "has no order for it", "")
 		operationtest.WantError(t, "another manager's server", l.takeOver("theirs"), "lacks this manager's labels", "")
 		l.must(errors.Join(l.takeOver("worker-1"), l.takeOver("worker-2"), project.CheckAllKnown(ctx, l.Now())))
 		if alerts() != 0 {
