@@ -68,7 +68,7 @@ var personList = listCommand[client.Person]{
 	Write: func(t *term.Table, all []client.Person) {
 		t.Row("NAME", "LOGIN", "LAST LOGIN", "ROLES")
 		for _, person := range all {
-			t.Row(person.Name, string(person.Login), t.Age(person.LoginAt), access.DescribeBindings(person.AllRoles()))
+			t.Row(person.Name, string(person.Login), t.Age(person.LoginAt), rolesCell(t, person.AllRoles()))
 		}
 	},
 }
@@ -230,4 +230,10 @@ login: run it on the manager's host, with the same settings. The manager can kee
 		return nil
 	}
 	return cmd
+}
+
+// rolesCell describes roles in a list. For scripts, a global role keeps its released word.
+func rolesCell(t *term.Table, roles []client.RoleBinding) string {
+	text := access.DescribeBindings(roles)
+	return t.Label(strings.ReplaceAll(text, " globally", " everywhere"), text)
 }

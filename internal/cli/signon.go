@@ -10,7 +10,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage/access"
 )
 
 // maxNamesInCell limits the people or groups in a cell of a table.
@@ -72,7 +71,7 @@ var groupList = listCommand[client.Group]{
 	Write: func(t *term.Table, all []client.Group) {
 		t.Header("NAME", "ROLES", "PEOPLE")
 		for _, g := range all {
-			t.Row(g.Name, access.DescribeBindings(g.Roles), fleet.JoinTruncated(g.People, maxNamesInCell))
+			t.Row(g.Name, rolesCell(t, g.Roles), fleet.JoinTruncated(g.People, maxNamesInCell))
 		}
 	},
 }

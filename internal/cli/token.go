@@ -106,7 +106,7 @@ func (p *program) tokenList() *cobra.Command {
 			return p.show(l, func(t *term.Table) {
 				t.Header("NAME", "MADE BY", "AGE", "USED", "ENDS", "OWNER", "RIGHTS")
 				for _, k := range l.Items {
-					t.Row(k.Name, k.Actor, t.Age(k.CreatedAt), formatLastUse(t, k), formatTimeLeft(t, k.ExpiresAt), k.Owner, access.DescribeBindings(k.Roles))
+					t.Row(k.Name, k.Actor, t.Age(k.CreatedAt), formatLastUse(t, k), formatTimeLeft(t, k.ExpiresAt), k.Owner, rolesCell(t, k.Roles))
 				}
 			})
 		}),

@@ -87,7 +87,7 @@ func (s *Store) SaveProviderFirewall(ctx context.Context, f *ProviderFirewall) e
 
 // RemoveProviderFirewall deletes a record. The error is fleet.Conflict if it was written since it was read.
 func (s *Store) RemoveProviderFirewall(ctx context.Context, f ProviderFirewall) error {
-	return s.write(ctx, "remove the provider's firewall of server "+f.ServerID, func(t *tx) error { return removeProviderFirewall(ctx, t, f) })
+	return s.write(ctx, "remove the firewall record of server "+f.ServerID, func(t *tx) error { return removeProviderFirewall(ctx, t, f) })
 }
 
 func removeProviderFirewall(ctx context.Context, t *tx, f ProviderFirewall) error {
