@@ -193,7 +193,7 @@ func (n *Node) hasEtcdData(ctx context.Context, s Service) (bool, error) {
 
 	hasPartition, err := n.hasEtcdPartition(ctx) // the partition is mounted only while the service starts or runs
 	if hasPartition {
-		err = fmt.Errorf("etcd is %s, and its partition is not mounted: unknown until a reboot", s.State)
+		err = fmt.Errorf("etcd is %s, and its partition is not mounted: its contents are unknown until a reboot", s.State)
 	}
 	return false, n.wrapError(action, err)
 }

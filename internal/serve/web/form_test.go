@@ -120,18 +120,18 @@ func TestDestructiveActionsRequireTheName(t *testing.T) {
 	for _, c := range []struct {
 		reason, page, action, name string
 		fill                       url.Values
-		done                       string
+		done, heading              string
 	}{
-		{"a node leaves its cluster", "/servers/" + node.ID + "/release", "/servers/" + node.ID + "/release", "server-3", nil, "server-3 is now unassigned"},
-		{"a cluster's secrets are forgotten", "/clusters/empty/delete", "/clusters/" + empty.ID + "/delete", "empty", nil, "Deleted cluster empty"},
-		{"an account is forgotten", "/accounts", "/accounts/" + cloud.ID + "/remove", "unused", nil, "Removed account unused"},
+		{"a node leaves its cluster", "/servers/" + node.ID + "/release", "/servers/" + node.ID + "/release", "server-3", nil, "server-3 is now unassigned", "Impact"},
+		{"a cluster's secrets are forgotten", "/clusters/empty/delete", "/clusters/" + empty.ID + "/delete", "empty", nil, "Deleted cluster empty", "Data loss"},
+		{"an account is forgotten", "/accounts", "/accounts/" + cloud.ID + "/remove", "unused", nil, "Removed account unused", "Data loss"},
 	} {
 		for _, typed := range []string{"", "another"} {
 			l.submit(t, l.get(t, c.page, http.StatusOK), c.action, oneValue("confirm", typed), http.StatusUnprocessableEntity).
 				assertText(t, "confirmation required", "type "+c.name+" to confirm")
 		}
 		p := l.get(t, c.page, http.StatusOK)
-		if !strings.Contains(textOf(p.form(t, c.action)), "Data loss") {
+		if !strings.Contains(textOf(p.form(t, c.action)), c.heading) {
 			t.Errorf("%s: the form does not say what is lost", c.reason)
 		}
 		l.submit(t, p, c.action, oneValue("confirm", c.name), http.StatusOK).assertText(t, c.done)

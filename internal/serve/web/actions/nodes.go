@@ -211,7 +211,7 @@ func (f rolloutForecast) describe(g nodeGroup) (row planRow, due int) {
 	v := g.first
 	role := page.RoleTitle(v.Assignment.Role) + "."
 	if v.Hostname() == f.leader {
-		role = "Control plane. The etcd leader goes last."
+		role = "Control plane. It is the etcd leader, so it goes last."
 	}
 	row = planRow{Name: v.Name, Detail: role + operation.JoinSentences([]string{describeNodeName(v), f.steps[v.ID].Summary, f.steps[v.ID].Pods}), Skipped: f.skipReason(v)}
 	if !g.ticked {

@@ -63,7 +63,7 @@ func planPage(f planForm) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.TextField(f.field("days", "Retention (days)", formatLimit(f.Plan.KeepFor.Hours()/24), "Default: forever. The latest is always kept.")).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.TextField(f.field("days", "Retention (days)", formatLimit(f.Plan.KeepFor.Hours()/24), "Leave empty to keep forever. The latest is always kept.")).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}

@@ -45,7 +45,7 @@ func newNodeReport(answers health.ClusterReport) *nodeReport {
 		report.Nodes = append(report.Nodes, answer)
 	}
 
-	unknown := page.Status{Tone: page.Attention, Label: "Unmanaged", Detail: "It joined outside the manager, or its server was detached"}
+	unknown := page.Status{Tone: page.Attention, Label: "Unmanaged", Word: "No server here", Detail: "It joined outside the manager, or its server was detached"}
 	for _, n := range answers.Kubernetes.Nodes {
 		if n.ServerID == "" {
 			report.Nodes = append(report.Nodes, nodeAnswer{Name: n.Name, Talos: unknown, Kubernetes: kubernetesStatus(&n, ""), KubeletVersion: n.Kubelet})
@@ -78,15 +78,15 @@ func talosStatus(n operation.NodeReport) page.Status {
 	case n.OtherCluster:
 		return page.Status{Tone: page.Broken, Label: "In another cluster", Detail: n.Problem}
 	case n.Skipped:
-		return page.Status{Tone: page.Attention, Label: "Not checked", Detail: n.Problem}
+		return page.Status{Tone: page.Attention, Label: "Not checked", Word: "Not asked", Detail: n.Problem}
 	case n.Problem != "" && n.Talos == "":
-		return page.Status{Tone: page.Broken, Label: "Unreachable", Detail: n.Problem}
+		return page.Status{Tone: page.Broken, Label: "Unreachable", Word: "No answer", Detail: n.Problem}
 	case n.Problem != "":
-		return page.Status{Tone: page.Attention, Label: "Partial response", Detail: n.Problem}
+		return page.Status{Tone: page.Attention, Label: "Partial response", Word: "Answers in part", Detail: n.Problem}
 	case len(n.UnhealthyServices) > 0:
-		return page.Status{Tone: page.Attention, Label: "Reachable", Detail: strings.Join(n.UnhealthyServices, "; ")}
+		return page.Status{Tone: page.Attention, Label: "Reachable", Word: "Answers", Detail: strings.Join(n.UnhealthyServices, "; ")}
 	}
-	return page.Status{Tone: page.Ok, Label: "Reachable"}
+	return page.Status{Tone: page.Ok, Label: "Reachable", Word: "Answers"}
 }
 
 func kubernetesStatus(n *health.KubeNode, apiProblem string) page.Status {
@@ -94,7 +94,7 @@ func kubernetesStatus(n *health.KubeNode, apiProblem string) page.Status {
 	case n == nil && apiProblem != "":
 		return page.Status{Tone: page.Attention, Label: "Unknown"}
 	case n == nil:
-		return page.Status{Tone: page.Broken, Label: "Not registered", Detail: "Kubernetes has no node with this name"}
+		return page.Status{Tone: page.Broken, Label: "Not registered", Word: "No node", Detail: "Kubernetes has no node with this name"}
 	case !n.Ready:
 		return page.Status{Tone: page.Broken, Label: "Not Ready", Detail: n.Reason}
 	case n.Cordoned:
@@ -107,7 +107,7 @@ func (r *nodeReport) sheet(cluster string) page.Sheet {
 	sheet := page.Sheet{Name: cluster + "-nodes", Title: "node status", Columns: []string{"node", "server", "role", "talos answers", "talos", "kubernetes", "kubelet", "problems"}}
 	for _, n := range r.Nodes {
 		problems := strings.Trim(n.Talos.Detail+"; "+n.Kubernetes.Detail, "; ")
-		sheet.Rows = append(sheet.Rows, []string{n.Name, n.Server, string(n.Role), n.Talos.Label, n.TalosVersion, n.Kubernetes.Label, n.KubeletVersion, problems})
+		sheet.Rows = append(sheet.Rows, []string{n.Name, n.Server, string(n.Role), n.Talos.Exported(), n.TalosVersion, n.Kubernetes.Exported(), n.KubeletVersion, problems})
 	}
 	return sheet
 }

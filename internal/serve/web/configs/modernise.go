@@ -152,7 +152,7 @@ func (d *moderniseData) commands() []page.Command {
 func (d *moderniseData) sheet() page.Sheet {
 	out := page.Sheet{Name: "old-patches", Title: "patches", Columns: []string{"layer", "patch", "talos", "what can be done", "off", "problem"}}
 	for _, p := range d.OldPatches {
-		out.Rows = append(out.Rows, []string{p.Layer, p.Patch, p.Version, p.status().Label, strconv.FormatBool(p.Disabled), p.Problem})
+		out.Rows = append(out.Rows, []string{p.Layer, p.Patch, p.Version, p.status().Exported(), strconv.FormatBool(p.Disabled), p.Problem})
 	}
 	return out
 }
@@ -180,9 +180,9 @@ func (s *Site) listOldPatches(ctx context.Context, d moderniseData) ([]oldPatch,
 func (p oldPatch) status() page.Status {
 	switch {
 	case p.Problem != "":
-		return page.Status{Tone: page.Attention, Label: "Invalid", Detail: p.Problem}
+		return page.Status{Tone: page.Attention, Label: "Invalid", Word: "Cannot be read", Detail: p.Problem}
 	case p.Deprecated:
-		return page.Status{Tone: "", Label: "Deprecated", Detail: "Talos " + p.Version + " still accepts it"}
+		return page.Status{Tone: "", Label: "Deprecated", Word: "Deprecated form", Detail: "Talos " + p.Version + " still accepts it"}
 	}
 	return page.Status{Tone: page.Attention, Label: "Out of date", Detail: "Talos " + p.Version + " does not accept it"}
 }

@@ -1,6 +1,7 @@
 package home
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"net/url"
@@ -80,10 +81,11 @@ func (s *Site) ServePaletteHits(w http.ResponseWriter, r *http.Request) error {
 }
 
 func searchSheet(d searchData) page.Sheet {
+	releasedKinds := map[string]string{"Actions": "Do", "Problems": "Why", "Providers": "Accounts"}
 	out := page.Sheet{Name: "search", NoFooterLink: true, Columns: []string{"kind", "name", "detail", "status", "address"}}
 	for _, g := range d.Groups {
 		for _, h := range g.Hits {
-			out.Rows = append(out.Rows, []string{g.Name, h.Title, h.Detail, h.Status.Label, h.Href})
+			out.Rows = append(out.Rows, []string{cmp.Or(releasedKinds[g.Name], g.Name), h.Title, h.Detail, h.Status.Exported(), h.Href})
 		}
 	}
 	return out

@@ -27,8 +27,11 @@ type Status struct {
 	Tone   Tone
 	Label  string // e.g. "Ready"
 	Detail string // e.g. "Waiting for the rescue system to answer SSH"; optional
-	Word   string // a condition's released name, for exports
+	Word   string // the released name, for exports; optional if it equals Label
 }
+
+// Exported returns the value for CSV and JSON exports, which must not change when the label is reworded.
+func (s Status) Exported() string { return cmp.Or(s.Word, s.Label) }
 
 // ConditionStatus converts a condition to a status. Callers show the condition's start time separately.
 func ConditionStatus(c condition.Condition) Status {

@@ -31,7 +31,7 @@ const DiskByRule = "rule"
 func DiskPolicyOptions() []page.Option {
 	return []page.Option{
 		{Value: string(fleet.CleanOnly), Name: "Blank disks only"},
-		{Value: string(fleet.WipeOurs), Name: "Blank disks and this manager’s previous installs"},
+		{Value: string(fleet.WipeOurs), Name: "Blank disks and this manager’s previous installs on the same server"},
 		{Value: string(fleet.WipeAll), Name: "Any data on the install disk"},
 	}
 }

@@ -30,6 +30,7 @@ type actionData struct {
 	More            templ.Component // fields that few people need; may be nil
 	Steps, Refusals []string        // what happens, and what is refused
 	Losses          []string        // if set, the server's name must be typed
+	LossHeading     string          // replaces "Data loss" if no data is lost
 	Problem         string          // why the action is impossible; the page then has no form
 	Command         page.Command
 	FileNote        page.FileNote

@@ -25,6 +25,7 @@ func describeRelease(t actionTarget) actionData {
 		return d
 	}
 
+	d.LossHeading = "Impact"
 	d.Losses = []string{"Talos Manager no longer manages this node. Talos continues to run on it, as a member of " + t.Cluster + ", until you wipe it."}
 	if t.Assignment.Role == fleet.ControlPlane {
 		d.Refusals = []string{"A control plane that is still an etcd member is not detached, unless you allow it under “More”."}
