@@ -24,7 +24,7 @@ func TestDownUndoesUpAndUpWorksAgain(t *testing.T) {
 	u.expectReadyNodes("rented")
 	u.expect("talos-manager down prod --yes", 6, "has server rented", "--wipe")
 	u.reply("Type its name", "prod")
-	u.expect("talos-manager down prod --wipe --keep-record", 0, "server rented (cx33) stays", "Removed context admin@prod ")
+	u.expect("talos-manager down prod --wipe --keep-record", 0, "server rented (cx33) remains", "Removed context admin@prod ")
 	u.expect("talos-manager orphan list", 0, "server rented cx33 8.99 EUR")
 
 	// One approval covers servers and record. The command has ended by then, and the manager is killed.

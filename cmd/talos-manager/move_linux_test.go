@@ -152,7 +152,7 @@ func TestAnInterruptedMoveIsFinishedByTheSameCommand(t *testing.T) {
 	r.expect(8, "may be running there", fault("start lose-answer"), move...)
 	r.expectNoStartHere(6, "is moving")
 	r.write(r.root+"/run/journal", "level=ERROR msg=\"there is no certificate\"\n")
-	out := r.expect(8, "runs on root@server, but is not reachable", []string{"SSL_CERT_FILE="}, r.moveArgs("root@server", "--timeout=1s")...)
+	out := r.expect(8, "is running on root@server, but is not reachable", []string{"SSL_CERT_FILE="}, r.moveArgs("root@server", "--timeout=1s")...)
 	if !strings.Contains(out, "there is no certificate") {
 		t.Errorf("the server's log is missing:\n%s", out)
 	}

@@ -17,12 +17,12 @@ func TestUpTakesOnlyWhatItIsGiven(t *testing.T) {
 	u.expect(up+" --servers all", 5, "match none of the manager's accounts", "talos-manager account rotate")
 	u.expect("HCLOUD_TOKEN="+u.lab.token+" talos-manager account rotate cloud", 0)
 	out := u.expect(up+" --servers all", 0, "cp-1 Ready", "is healthy", "only for a new cluster")
-	if strings.Contains(out, "console") || strings.Count(out, "\n") > 40 {
+	if strings.Contains(out, "Started a manager") || strings.Count(out, "\n") > 40 {
 		t.Errorf("the output is too long:\n%s", out)
 	}
 
 	u.expect("echo "+u.lab.login.Password+" | talos-manager account add --name robot --user '"+u.lab.login.User+"' --password-stdin", 0)
-	u.expect("HCLOUD_TOKEN="+u.lab.token+" talos-manager up second --servers all --yes", 4, "no servers are available")
+	u.expect("HCLOUD_TOKEN="+u.lab.token+" talos-manager up second --servers all --yes", 4, "no unassigned server matches")
 	u.expect(up+" --servers other", 6, "the server is in account robot")
 	u.expect("talos-manager server assign other --cluster prod", 0)
 	u.expect(up+" --disk-policy wipe-all", 0, "Assigned, but not installed: other", "is healthy")

@@ -139,7 +139,8 @@ func linkRows(t *term.Table, n client.NodeInside, row func(...string)) {
 		row(l.Name, l.Kind, state, speed, fmt.Sprint(l.MTU), l.MAC, strings.Join(l.Addresses, ", "))
 	}
 	for _, peer := range n.Peers {
-		row(peer.Name, "KubeSpan", peer.State, "", "", "", peer.Endpoint+t.Label(", last heard of ", ", last handshake ")+cmp.Or(t.Age(peer.Handshake), "never"))
+		row(peer.Name, "KubeSpan", peer.State, "", "", "",
+			peer.Endpoint+t.Label(", last heard of ", ", last handshake ")+cmp.Or(t.Age(peer.Handshake), "never"))
 	}
 }
 

@@ -361,7 +361,10 @@ func (p *program) missingStepError(ctx context.Context, c *client.Client, id str
 	if o.Skippable == "" {
 		return &term.UsageError{Text: fmt.Sprintf("operation skip: --step is missing; the operation is at %q, which cannot be skipped now", verb.StepTitle(o.Step)), Hint: "talos-manager operation show " + id}
 	}
-	return &term.UsageError{Text: fmt.Sprintf("operation skip: --step is missing; without %q: %s", verb.StepTitle(o.Step), o.Skippable), Hint: skipCommand(o)}
+	return &term.UsageError{
+		Text: fmt.Sprintf("operation skip: --step is missing; without %q: %s", verb.StepTitle(o.Step), o.Skippable),
+		Hint: skipCommand(o),
+	}
 }
 
 func skipCommand(o client.Operation) string {

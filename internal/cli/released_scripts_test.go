@@ -61,7 +61,7 @@ var reworded = strings.NewReplacer(
 	"API token of the Cloud project: ", "Cloud project API token: ",
 	"password of the Robot", "Robot webservice password",
 	"password of http", "password for http",
-	"In effect:", "Effective on apply:",
+	"In effect: ", `Effective\s+on\s+apply:\s+`,
 	"Disk of metal-", "Disk for metal-",
 	"Which disk of", "Select the install disk for",
 	"goes on waiting", "keeps waiting",

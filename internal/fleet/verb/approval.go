@@ -12,7 +12,8 @@ const ApprovalStep = "ask a second person"
 
 // Request asks a second person about a change that is no operation, such as the deletion of a cluster. It changes nothing itself.
 var Request = Verb{
-	Kind: "cluster.request", Title: "Approval request", ProgressTitle: "Asking for approval", Noun: "approval request", ReleasedNoun: "request for approval",
+	Kind: "cluster.request", Title: "Approval request", ProgressTitle: "Asking for approval",
+	Noun: "approval request", ReleasedNoun: "request for approval",
 	Routine: true, HandWritten: true, ReadOnly: true, KeepsState: true,
 	RetryHelp: "Requests approval again.",
 }

@@ -7,7 +7,8 @@ import (
 
 // Recover rebuilds the etcd of a cluster that has permanently lost its quorum.
 var Recover = Verb{
-	Kind: "cluster.recover", Title: "Restore etcd", ProgressTitle: "Recovering etcd", Noun: "etcd restore", ReleasedNoun: "recovery of etcd", Part: "etcd", Wipes: true,
+	Kind: "cluster.recover", Title: "Restore etcd", ProgressTitle: "Recovering etcd",
+	Noun: "etcd restore", ReleasedNoun: "recovery of etcd", Part: "etcd", Wipes: true,
 	Short:   "Restore etcd from a snapshot or after quorum loss (disaster recovery)",
 	Options: RecoverOptions{},
 	Does: []string{

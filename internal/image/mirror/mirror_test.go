@@ -216,7 +216,7 @@ func TestImagesAreServedWhileTheirRegistryIsDown(t *testing.T) {
 	if got, err := s.pull("ghcr.io/owner/app:v1"); got != want {
 		t.Errorf("got %s, %v", got, err)
 	}
-	if _, err := s.pull("ghcr.io/owner/other:v1"); err == nil || !strings.Contains(err.Error(), "ghcr.io answers 503") {
+	if _, err := s.pull("ghcr.io/owner/other:v1"); err == nil || !strings.Contains(err.Error(), "ghcr.io returned 503") {
 		t.Errorf("an image that was never here: %v", err)
 	}
 }

@@ -53,7 +53,7 @@ func (c *firewallCheck) portsOf(role fleet.Role) (all []checkedPort) {
 		all = all[:maxPortsPerNode-1]
 		c.addNote("Only %d ports of each node are checked.", maxPortsPerNode)
 	}
-	add("SSH, other ports", fleet.TCP, firewall.SSHPort) // Talos has no SSH, so an open port refuses
+	add("SSH, all else", fleet.TCP, firewall.SSHPort) // Talos has no SSH, so an open port refuses
 	return all
 }
 

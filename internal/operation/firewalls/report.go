@@ -162,7 +162,7 @@ func firewallServices(plan firewall.Plan) (rows []client.FirewallService) {
 			rows = append(rows, row(s, onWorkers))
 		}
 	}
-	return append(rows, client.FirewallService{Name: "SSH and other ports", On: onAllNodes, From: "closed"})
+	return append(rows, client.FirewallService{Name: "SSH and all else", On: onAllNodes, From: "closed"})
 }
 
 func managerNetworks(m firewall.Manager) (all []string) {

@@ -48,7 +48,7 @@ func checkApplyCluster(t *testing.T, l *operationtest.Lab) {
 	l.RunPod(t, "worker-1", "stays", map[string]string{"stays": "yes"})
 	op := order("test", `{"mode": "reboot", "yes": true}`)
 	asks := l.WaitUntil(t, op.ID, 60*time.Second, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "your input on worker-1") })
-	l.WantLog(t, asks, "worker-1 asks:", "pod default/stays", "talos-manager operation approve "+each(op)[0].ID)
+	l.WantLog(t, asks, "worker-1 needs input:", "pod default/stays", "talos-manager operation approve "+each(op)[0].ID)
 	if err := l.Ops.Cancel(t.Context(), "test", op.ID); err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +61,7 @@ func checkApplyCluster(t *testing.T, l *operationtest.Lab) {
 	// An unreachable node does not block the others.
 	l.UnreachableIP.Store(l.Machine(t, "control-plane-2").IPv4.String())
 	f, err := l.Ops.DryRun(t.Context(), verb.ApplyCluster.Kind, "prod", nil)
-	if want := "Give the new machine config to 4 nodes of prod? worker-1, worker-2, control-plane-1, control-plane-3: Effective on apply: machine.sysctls"; err != nil || f.Problem != nil || !strings.HasPrefix(f.Question.Text, want) {
+	if want := "Apply the machine config to 4 nodes of prod? worker-1, worker-2, control-plane-1, control-plane-3: Effective on apply: machine.sysctls"; err != nil || f.Problem != nil || !strings.HasPrefix(f.Question.Text, want) {
 		t.Errorf("it asks %q, %v, %v", f.Question.Text, f.Problem, err)
 	}
 	l.WantLog(t, l.WaitSuccessAfterCrashes(t, order(operationtest.CrashActor, `{"yes": true}`).ID), "skipped unreachable nodes: control-plane-2", "worker-1, worker-2, control-plane-1, control-plane-3")

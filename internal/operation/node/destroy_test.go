@@ -207,7 +207,7 @@ func TestAClusterIsDestroyedServerByServer(t *testing.T) {
 func checkWorkerIsDeleted(l cloudLab, name string) {
 	t, m := l.t, l.Machine(l.t, name)
 	l.Sim.Cloud.Protect(m, true)
-	l.wantRefusal(verb.Destroy, name, "is protected", "disable-protection")
+	l.wantRefusal(verb.Destroy, name, "has delete protection", "disable-protection")
 	l.Sim.Cloud.Protect(m, false)
 
 	l.Sim.Cloud.AddVolume(m, "data", 100)

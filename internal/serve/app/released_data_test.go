@@ -224,7 +224,6 @@ var reworded = strings.NewReplacer(
 	"answers 501", "returns 501",
 	"Robot's firewall on", "Robot firewall on",
 	"The Cloud's firewall on", "Cloud firewall on",
-	"SSH and all else", "SSH and other ports",
 	"cannot name all sources", "cannot list all sources",
 	"to all, and only Talos keeps strangers out", "to any source; only Talos restricts access",
 	"a node's forged address can enter the pods' tunnel", "a spoofed node address can enter the pod tunnel",

@@ -59,7 +59,7 @@ func clickThroughFirewall(t *testing.T, l *lab, b *webtest.Tab) {
 	b.ClickText("Enable…")
 	b.Click(`input[value^="web:"]`)
 	b.ClickText("Preview changes")
-	b.WaitForText("tcp 80,443", "SSH and other ports")
+	b.WaitForText("tcp 80,443", "SSH and all else")
 	assertFitsScreen(b, t, true)
 	b.CheckAccessibility()
 	b.ClickText("Enable firewall")

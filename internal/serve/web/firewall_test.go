@@ -69,7 +69,7 @@ func TestAFirewallIsSavedOnlyAsItsPreviewShowedIt(t *testing.T) {
 	}
 
 	p = l.submit(t, p, on, oneValue("manager", ""), http.StatusOK)
-	p.assertText(t, "Nothing is saved yet", "203.0.113.0/24", "tcp 25", "tcp 80,443", "SSH and other ports", "published by service default/lobby")
+	p.assertText(t, "Nothing is saved yet", "203.0.113.0/24", "tcp 25", "tcp 80,443", "SSH and all else", "published by service default/lobby")
 	p = l.submit(t, l.get(t, p.linkWithText(t, "Back"), http.StatusOK), on, nil, http.StatusOK)
 	p = l.submit(t, p, on, oneValue("add", "lobby: tcp 30777"), http.StatusOK)
 	p.assertNoText(t, "published by")

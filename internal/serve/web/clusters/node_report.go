@@ -45,7 +45,10 @@ func newNodeReport(answers health.ClusterReport) *nodeReport {
 		report.Nodes = append(report.Nodes, answer)
 	}
 
-	unknown := page.Status{Tone: page.Attention, Label: "Unmanaged", Word: "No server here", Detail: "It joined outside the manager, or its server was detached"}
+	unknown := page.Status{
+		Tone: page.Attention, Label: "Unmanaged", Word: "No server here",
+		Detail: "It joined outside the manager, or its server was detached",
+	}
 	for _, n := range answers.Kubernetes.Nodes {
 		if n.ServerID == "" {
 			report.Nodes = append(report.Nodes, nodeAnswer{Name: n.Name, Talos: unknown, Kubernetes: kubernetesStatus(&n, ""), KubeletVersion: n.Kubelet})

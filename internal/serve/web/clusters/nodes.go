@@ -111,7 +111,8 @@ func drawSites(nodes []nodeState, total int) (squares []page.SquareGroup, bars [
 		group := page.SquareGroup{Name: title}
 		for _, n := range bySite[site] {
 			group.Squares = append(group.Squares, page.Square{
-				Href: "/servers/" + n.ID, Title: n.Hostname() + ": " + condition.Label(n.Word), Tone: n.Level, ControlPlane: n.Assignment.Role == fleet.ControlPlane,
+				Href: "/servers/" + n.ID, Title: n.Hostname() + ": " + condition.Label(n.Word),
+				Tone: n.Level, ControlPlane: n.Assignment.Role == fleet.ControlPlane,
 			})
 		}
 		squares = append(squares, group)

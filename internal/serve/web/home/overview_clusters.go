@@ -133,7 +133,8 @@ func nodeSquares(groups []store.NodeGroup, status manage.FleetStatus) []page.Squ
 	for _, g := range groups {
 		v, cond := g.Sample, status.ServerCondition(g.Sample)
 		squares = append(squares, page.Square{
-			Href: "/servers/" + v.ID, Title: v.Name + ": " + condition.Label(cond.Word), Tone: cond.Level, ControlPlane: v.Assignment.Role == fleet.ControlPlane,
+			Href: "/servers/" + v.ID, Title: v.Name + ": " + condition.Label(cond.Word),
+			Tone: cond.Level, ControlPlane: v.Assignment.Role == fleet.ControlPlane,
 		})
 	}
 	return squares

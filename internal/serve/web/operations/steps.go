@@ -113,7 +113,10 @@ func formatRestartCost(r operation.Restart) string {
 }
 
 func stepsSheet(op fleet.Operation) page.Sheet {
-	out := page.Sheet{Name: "steps-" + op.ID, Title: "steps", Columns: []string{"step", "state", "attempts", "started", "finished", "seconds", "error", "skipped"}}
+	out := page.Sheet{
+		Name: "steps-" + op.ID, Title: "steps",
+		Columns: []string{"step", "state", "attempts", "started", "finished", "seconds", "error", "skipped"},
+	}
 	for _, step := range op.Steps {
 		out.Rows = append(out.Rows, []string{
 			step.Name, string(step.State), strconv.Itoa(step.Attempts), page.SheetTime(step.StartedAt), page.SheetTime(step.FinishedAt), sheetSeconds(step.StartedAt, step.FinishedAt), step.Error,

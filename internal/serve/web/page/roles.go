@@ -20,7 +20,10 @@ type RoleForm struct {
 
 // roleField offers the roles that the caller has in some cluster.
 func (f RoleForm) roleField(ctx context.Context) Field {
-	input := Field{Form: f.Form, Name: "role", Label: "Role", Hint: "Readers view. Operators also run routine operations, such as reboots. Administrators can change everything."}
+	input := Field{
+		Form: f.Form, Name: "role", Label: "Role",
+		Hint: "Readers view. Operators also run routine operations, such as reboots. Administrators can change everything.",
+	}
 	if f.NoRole != "" {
 		input.Options = []Option{{Value: "", Name: f.NoRole}}
 	}
