@@ -72,7 +72,7 @@ func (c *clusterModel) restoreManagerAtRandom() {
 // restoreAfterRenewal restores records that have a deleted pool member, and lack its running successor.
 func (c *clusterModel) restoreAfterRenewal() {
 	c.restoreManager(backupRestore, c.deletePoolMember)
-	if out, code := c.start(binaryPath(c.t), "down", c.name, "--yes")(); code != 6 || !strings.Contains(out, "--take-over") {
+	if out, code := c.start(binaryPath(c.t), "down", c.name, "--yes")(); code != 6 || !strings.Contains(out, "orphan adopt") {
 		c.t.Fatalf("down exited with %d, want a refusal for the unknown node:\n%s", code, out)
 	}
 	c.resumeClusters()
