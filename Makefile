@@ -59,7 +59,7 @@ screenshots: ## pictures of every page, light, dark and on a phone, in docs/scre
 	rm -rf docs/screenshots/pages
 	SCREENSHOTS=$(CURDIR)/docs/screenshots/pages $(GO) test -count=1 -run 'TestEveryPageFitsItsScreen|TestPicturesOfAFleet' ./internal/serve/web
 	SCREENSHOTS=$(CURDIR)/docs/screenshots/pages $(GO) test -count=1 -run TestAClusterIsMadeByClicks ./cmd/talos-manager
-	cd docs/screenshots/pages && cp guide-light.webp guide-dark.webp plan-light.webp plan-dark.webp ..
+	cd docs/screenshots/pages && cp $(foreach page,cluster guide plan,$(page)-light.webp $(page)-dark.webp) ..
 
 clean:
 	rm -rf bin

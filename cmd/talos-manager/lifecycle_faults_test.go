@@ -94,7 +94,7 @@ func (c *clusterModel) powerOffPoolMember() {
 	var remedy []string
 	c.await(func() error {
 		out, _ := c.start(binaryPath(c.t), "cluster", "health", c.name)()
-		if remedy = strings.Fields(regexp.MustCompile(`server power \S+ on`).FindString(out)); len(remedy) == 0 {
+		if remedy = strings.Fields(regexp.MustCompile(`server poweron \S+`).FindString(out)); len(remedy) == 0 {
 			return fmt.Errorf("no remedy for %s:\n%s", m.Name, out)
 		}
 		return nil

@@ -54,15 +54,25 @@ var Renames = []Rename{
 
 // CommandLine returns a command in its current form, without the binary's name.
 func CommandLine(action, target string, args ...string) string {
+	name, args := currentForm(action, args)
+	return strings.Join(append(strings.Fields(name+" "+target), args...), " ")
+}
+
+// CommandName returns the current name of the remedy's command, such as "order cancel".
+func (r Remedy) CommandName() string {
+	name, _ := currentForm(r.Action, r.Args)
+	return name
+}
+
+func currentForm(action string, args []string) (name string, rest []string) {
 	for _, r := range Renames {
-		at := slices.Index(args, r.Word)
-		if r.Released != action || r.Word != "" && at < 0 {
-			continue
+		switch at := slices.Index(args, r.Word); {
+		case r.Released != action:
+		case r.Word == "":
+			return r.Current, args
+		case at >= 0:
+			return r.Current, slices.Concat(args[:at], args[at+1:])
 		}
-		if action = r.Current; r.Word != "" {
-			args = slices.Concat(args[:at], args[at+1:])
-		}
-		break
 	}
-	return strings.Join(append(strings.Fields(action+" "+target), args...), " ")
+	return action, args
 }

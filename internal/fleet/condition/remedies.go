@@ -37,7 +37,7 @@ func labelRemedy(command fleet.Remedy) Remedy {
 	case command.Action == "server show":
 		label = "View " + command.Target
 	case command.Action != "":
-		label = fleet.Capitalize(fleet.CommandLine(command.Action, ""))
+		label = fleet.Capitalize(command.CommandName())
 	}
 	return newRemedy(label, "", command)
 }
