@@ -82,7 +82,7 @@ func (p *program) downCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "down CLUSTER", Short: "Delete everything: a cluster, its Cloud servers and context",
 		SuggestFor: []string{"destroy", "delete", "teardown", "uninstall"},
-		Long: `Delete a cluster, whether or not up created it: all servers that the manager ordered, their firewalls, the
+		Long: `Delete everything in a cluster, whether or not up created it: all servers that the manager ordered, their firewalls, the
 cluster record with its secrets and patches, and the kubectl context. The command shows what it deletes and what is
 still billed afterward, asks for confirmation, and waits. Backup files, volumes and load balancers are kept.
 
