@@ -23,7 +23,7 @@ accounts, and adds the rest by address. Custom settings become patches. Before s
 exactly the config that each node runs. Remaining differences are listed, and need confirmation or --yes.
 
 Without --talosconfig, the cluster must already exist in the manager. All servers that are not installed are probed, and
-those that present the cluster's certificates become its nodes.`,
+servers that present the cluster's certificates become its nodes.`,
 		Example: `  talos-manager cluster adopt home --talosconfig ~/.talos/config --dry-run
   talos-manager cluster adopt home --talosconfig ~/.talos/config
   talos-manager cluster adopt home --secrets @controlplane.yaml

@@ -52,8 +52,11 @@ func newVerbFirstCommand(verb, short, long, example string) *cobra.Command {
 	}
 }
 
-// nodeVerbs are the subcommands of server that also work below node. None of them deletes data.
-var nodeVerbs = []string{"list", "ls", "get", "show", "describe", "cordon", "uncordon", "drain", "reboot", "upgrade"}
+// The subcommands of server that also work below node. None of them deletes data.
+var (
+	nodeQueries = []string{"list", "ls", "get", "show", "describe"}
+	nodeActions = []string{"cordon", "uncordon", "drain", "reboot", "upgrade"}
+)
 
 // nounFirst turns "get servers" into "server list", "describe server/db-1" into "server show db-1", and "node list" into
 // "server list". Other command lines stay as they are.
@@ -74,11 +77,13 @@ func nounFirst(root *cobra.Command, args []string) []string {
 		switch cmd.Name() {
 		case "get", "describe":
 			start = commandForNoun(root, cmd.Name(), word)
-			if slices.Equal(start[:min(2, len(start))], []string{"patch", "list"}) && namesPatch(root, start, rest[i+1:]) {
+			listsPatches := slices.Equal(start[:min(2, len(start))], []string{"patch", "list"})
+			if listsPatches && len(start[2:])+countPositional(root, rest[i+1:]) > 1 { // LAYER PATCH, as released
 				start[1] = "show"
 			}
 		case "node":
-			if slices.Contains(nodeVerbs, word) {
+			isFirst := countPositional(root, rest[:i]) == 0 // "node cancel reboot" must not reboot
+			if slices.Contains(nodeQueries, word) || isFirst && slices.Contains(nodeActions, word) {
 				start = []string{"server", word}
 			}
 		}
@@ -104,15 +109,13 @@ func isPositional(root *cobra.Command, words []string, i int) bool {
 	return !strings.HasPrefix(words[i], "-")
 }
 
-// namesPatch reports whether "get patch" has more than a layer. It then prints the patch, as released.
-func namesPatch(root *cobra.Command, start, rest []string) bool {
-	n := len(start) - 2
-	for i := range rest {
-		if isPositional(root, rest, i) {
+func countPositional(root *cobra.Command, words []string) (n int) {
+	for i := range words {
+		if isPositional(root, words, i) {
 			n++
 		}
 	}
-	return n > 1
+	return n
 }
 
 // commandForNoun returns the words of our command for "VERB NOUN" or "VERB NOUN/NAME", or nil if there is no such noun.

@@ -63,7 +63,7 @@ func (p *program) ruleUpdate() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "update RULE", Short: "Update a rule; its position is unchanged",
 		Long: `Update a rule: add labels and taints, replace them by key, or remove them. Running nodes get the new ones,
-and lose those that are no longer set by any rule.`,
+and lose labels and taints that no rule sets any more.`,
 		Example: `  talos-manager rule update databases --label tier=db --remove gpu
   talos-manager rule update worker --name general --cluster ""`, Args: expectArgs("RULE"),
 		ValidArgsFunction: p.completeArgs(ruleNames, false),

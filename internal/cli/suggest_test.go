@@ -35,6 +35,14 @@ func TestGuessesSuggestTheRightCommandAndRunNothing(t *testing.T) {
 	}
 }
 
+func TestALaterWordDoesNotSelectANodeAction(t *testing.T) {
+	t.Parallel()
+	args := strings.Fields("node cancel reboot worker-1")
+	if got := nounFirst(fullTree(), args); got[0] != "node" {
+		t.Errorf("%q runs %q", args, got)
+	}
+}
+
 func TestUsualCommandsWork(t *testing.T) {
 	t.Parallel()
 	for guess, want := range map[string]string{

@@ -33,7 +33,7 @@ func addUsualWords(root *cobra.Command) {
 			addUsualWord(list, "get")
 			addUsualWord(show, "describe")
 		case list != nil:
-			if subcommand(noun, "download") == nil { // cluster backup download is its released name
+			if subcommand(noun, "download") == nil { // its released name is get
 				addUsualWord(list, "get")
 			}
 			list.SuggestFor = []string{"show", "describe"}

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// displayTitles maps released column titles, which -o columns keeps, to those that tables show. A key "FIRST/TITLE"
+// displayTitles maps released column titles, which -o columns keeps, to display titles. A key "FIRST/TITLE"
 // applies only to tables whose first column is FIRST.
 var displayTitles = map[string]string{
 	"ABOUT": "DESCRIPTION", "ALLOWED": "LIMIT", "AS": "ROLES", "BACK": "RESETS", "DRILL": "RESTORE TEST",
