@@ -199,7 +199,9 @@ func newFaultLab(t *testing.T, cases int) *faultLab {
 		t.Cleanup(s.Close)
 		return s.URL
 	}
-	f.manager = newSimulatedManager(t, &lab{sim: sim, pace: pace}, "ROBOT_URL="+counted(sim.Robot), "HCLOUD_ENDPOINT="+counted(sim.Cloud)+"/v1", "FACTORY_URL=http://127.0.0.1:1")
+	// Periodic checks would add to the counted calls.
+	f.manager = newSimulatedManager(t, &lab{sim: sim, pace: pace}, "LOOK_EVERY=1h", "SYNC_EVERY=1h",
+		"ROBOT_URL="+counted(sim.Robot), "HCLOUD_ENDPOINT="+counted(sim.Cloud)+"/v1", "FACTORY_URL=http://127.0.0.1:1")
 	f.manager.start()
 
 	return f

@@ -64,7 +64,7 @@ func TestTheVerbMayComeFirst(t *testing.T) {
 		"describe rule db":               "rule describe db",
 		"node ls":                        "server ls",
 		"node logs get kubelet":          "node logs get kubelet",
-		"cluster backup download prod":   "cluster backup download prod",
+		"cluster backup get prod":        "cluster backup get prod",
 		"server reboot get":              "server reboot get",
 		"get pods":                       "get pods",
 		"__complete get server":          "__complete get server",

@@ -210,7 +210,7 @@ func TestADismissedItemLeavesTheChecklist(t *testing.T) {
 	}
 	dismiss(fleet.PrecautionSavedKey, http.StatusUnprocessableEntity)
 	dismiss(fleet.PrecautionAlertChannel, http.StatusOK)
-	dismiss(fleet.PrecautionControlPlanes, http.StatusOK).assertNoText(t, "has one control plane", "no alert channel")
+	dismiss(fleet.PrecautionControlPlanes, http.StatusOK).assertNoText(t, "has one control plane", "No alert channel")
 	l.get(t, "/events", http.StatusOK).assertText(t, "is no longer checked for three control planes")
 	dismiss(fleet.PrecautionBackup, http.StatusOK).assertNoText(t, "Production checklist")
 }
