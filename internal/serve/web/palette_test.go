@@ -32,7 +32,8 @@ func TestThePaletteLeadsAnywhereByKeys(t *testing.T) {
 	webtest.Eval[bool](b, `(document.activeElement.blur(), true)`)
 	b.SendKeys("/")
 	b.WaitUntil("a slash opens it", paletteOpenJS)
-	b.SendKeys("server-")
+	// Insert it in one piece: the results for a prefix have these servers too, in other positions.
+	webtest.Eval[bool](b, `document.execCommand("insertText", false, "server-")`)
 	b.WaitUntil("servers are found", `[...document.querySelectorAll("#palette-hits .hit-title")].some((o) => o.innerText.startsWith("server-4"))`)
 	b.SendKeys(kb.ArrowDown)
 	b.SendKeys(kb.ArrowDown)
