@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"strconv"
 	"strings"
 	"time"
@@ -177,25 +178,18 @@ func (f *auditFlags) register(p *program, cmd *cobra.Command) {
 
 func (f *auditFlags) filter(now time.Time) (filter client.AuditFilter, err error) {
 	filter = f.AuditFilter
-	if filter.Since, err = parsePastTime("--since", f.since, now); err != nil {
+	if filter.Since, err = parsePastTime("since", f.since, now); err != nil {
 		return filter, err
 	}
-	filter.Until, err = parsePastTime("--until", f.until, now)
+	filter.Until, err = parsePastTime("until", f.until, now)
 	return filter, err
 }
 
-// parsePastTime reads an age, a local day or a time in RFC 3339. An empty text is the zero time.
+// parsePastTime is parseTimeFlag with the exit code that audit was released with.
 func parsePastTime(flag, text string, now time.Time) (time.Time, error) {
-	if text == "" {
-		return time.Time{}, nil
+	at, err := parseTimeFlag(flag, text, now)
+	if usage, ok := errors.AsType[*term.UsageError](err); ok {
+		return at, fleet.Errorf(fleet.Invalid, "%s", usage.Text).WithHint("%s", usage.Hint)
 	}
-	if age, err := fleet.ParseSpan(text); err == nil {
-		return now.Add(-age), nil
-	}
-	for _, layout := range []string{time.DateOnly, term.LayoutToMinute, time.RFC3339} {
-		if at, err := time.ParseInLocation(layout, text, time.Local); err == nil {
-			return at, nil
-		}
-	}
-	return time.Time{}, fleet.Errorf(fleet.Invalid, "%s: %q is not a time", flag, text).WithHint("use 24h, 2026-03-01 or 2026-03-01T14:00:00Z")
+	return at, err
 }
