@@ -202,7 +202,10 @@ func (m *Manager) finishResume(ctx context.Context, p *groupPlan) {
 
 func (p *groupPlan) describePause() (all []string) {
 	if p.request.Pause {
-		return []string{"It pauses. Running operations finish; unsent orders and pending removals are cancelled."}
+		return []string{
+			"It pauses. Unsent orders and pending removals are cancelled.",
+			"Running installs and removals finish. A running auto-repair stops at its next step.",
+		}
 	}
 	if hold := p.group.Hold; hold.Paused {
 		return []string{"It is " + hold.Reason + ", and orders and deletes nothing.", fleet.Capitalize(hold.Hint.Text)}
