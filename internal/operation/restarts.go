@@ -35,11 +35,15 @@ func (r *Runner) Restarts(ctx context.Context, operationID string, log []fleet.L
 	if err != nil {
 		return nil, err
 	}
-	legacy := parseLegacyRestarts(log)
+	return mergeRestarts(parseLegacyRestarts(log), recorded), nil
+}
+
+// mergeRestarts lists each restart once, also for an operation that an earlier release began.
+func mergeRestarts(legacy, recorded []Restart) []Restart {
 	if len(recorded) > 0 { // a recorded restart may have a matching line too, written just before it
 		legacy = slices.DeleteFunc(legacy, func(l Restart) bool { return recorded[0].At.Sub(l.At) < 5*time.Second })
 	}
-	return append(legacy, recorded...), nil
+	return append(legacy, recorded...)
 }
 
 // WaitingSince returns when the operation's current step began to wait, or the zero time if it is not waiting or that is unknown.

@@ -35,3 +35,14 @@ func TestRestartsOfAnEarlierReleaseAreFoundInItsLog(t *testing.T) {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 }
+
+func TestARestartThatIsLoggedAndRecordedIsListedOnce(t *testing.T) {
+	at := time.Date(2026, 5, 1, 12, 0, 0, 0, time.UTC)
+	beforeUpgrade := Restart{At: at.Add(-time.Minute), Kind: "hard reset"}
+	logged, recorded := Restart{At: at.Add(-time.Second), Kind: "SSH reboot"}, Restart{At: at, Kind: "SSH reboot"}
+
+	got := mergeRestarts([]Restart{beforeUpgrade, logged}, []Restart{recorded})
+	if diff := cmp.Diff([]Restart{beforeUpgrade, recorded}, got); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+}
