@@ -87,6 +87,6 @@ func (m *Manager) recordImageDrift(ctx context.Context, filter store.ServerFilte
 		err = m.Renderer.RecordImageDrift(ctx, nodes)
 	}
 	if err != nil {
-		m.Log.WarnContext(ctx, "the images of nodes are not compared with the settings", "error", err)
+		m.Log.WarnContext(ctx, "cannot compare the nodes' images with the saved settings", "error", err)
 	}
 }

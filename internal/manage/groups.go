@@ -282,6 +282,6 @@ func WithdrawOrder(ctx context.Context, e *store.Edit, o fleet.Order, now time.T
 // keepGroup only logs an error: the change is saved, and the next periodic check does the same.
 func (m *Manager) keepGroup(ctx context.Context, p *groupPlan) {
 	if err := m.KeepGroup(ctx, p.group.ID); err != nil {
-		m.Log.Warn("cannot start the work of a group", "group", p.group.ID, "error", err)
+		m.Log.Warn("cannot reconcile a node pool", "group", p.group.ID, "error", err)
 	}
 }

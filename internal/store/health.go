@@ -80,9 +80,9 @@ func (s *Store) recordWriteResult(err error) {
 	h.mu.Unlock()
 	switch {
 	case before == nil && after != nil:
-		s.log.Error("nothing can be written", "error", after, "hint", fleet.HintOf(after))
+		s.log.Error("the database rejects writes", "error", after, "hint", fleet.HintOf(after))
 	case before != nil && after == nil:
-		s.log.Info("the database takes writes again")
+		s.log.Info("the database accepts writes again")
 	}
 	if (before == nil) != (after == nil) {
 		s.hub.send([]Change{{}}) // open pages show whether their state is stale

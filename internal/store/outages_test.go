@@ -100,7 +100,7 @@ func TestCheckWritableRarelyWrites(t *testing.T) {
 	execSQL(t, s, `PRAGMA query_only = 0`)
 	now = now.Add(freshWrite)
 	must(0, s.CheckWritable(t.Context()))(t)
-	if said := log.String(); strings.Count(said, "nothing can be written") != 1 || strings.Count(said, "takes writes again") != 1 {
+	if said := log.String(); strings.Count(said, "rejects writes") != 1 || strings.Count(said, "accepts writes again") != 1 {
 		t.Errorf("the log says %s", said)
 	}
 }

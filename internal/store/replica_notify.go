@@ -119,7 +119,7 @@ func (s *Store) runOutboxSender(ctx context.Context, o *outbox, self string) {
 func (s *Store) sendPayloads(ctx context.Context, payloads []string) error {
 	for _, payload := range payloads {
 		if _, err := s.writer.ExecContext(ctx, `SELECT pg_notify($1, $2)`, notifyChannel, payload); err != nil {
-			s.log.Debug("other replicas were not told of a change", "error", err)
+			s.log.Debug("cannot notify other replicas of a change", "error", err)
 			return err
 		}
 	}
@@ -149,7 +149,7 @@ func (s *Store) runListener(ctx context.Context, self string) {
 		if ctx.Err() != nil {
 			return
 		}
-		s.log.Warn("changes of other replicas are not heard at the moment", "error", err)
+		s.log.Warn("cannot listen for changes from other replicas", "error", err)
 		if !wait.Sleep(ctx, reconnectDelay) {
 			return
 		}

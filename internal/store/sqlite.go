@@ -62,7 +62,7 @@ func (s *Store) openSQLite(ctx context.Context, o Options) error {
 func (s *Store) RunCheckpoints(ctx context.Context) {
 	for s.pool == nil && wait.Sleep(ctx, time.Minute) {
 		if _, err := s.writer.ExecContext(ctx, `PRAGMA wal_checkpoint(PASSIVE)`); err != nil && ctx.Err() == nil {
-			s.log.Warn("the log of the database could not be written back", "error", err)
+			s.log.Warn("cannot checkpoint the write-ahead log", "error", err)
 		}
 	}
 }

@@ -59,7 +59,7 @@ func (s *Store) useSecret(ctx context.Context, secret Token, now time.Time) (Tok
 		return err
 	})
 	if err != nil {
-		s.log.Debug("the use of a token is not noted", "token", token.Name, "error", err)
+		s.log.Debug("cannot record a token's last use", "token", token.Name, "error", err)
 	}
 	token.UsedAt = now.UTC().Truncate(time.Microsecond)
 	return token, nil

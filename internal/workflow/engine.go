@@ -240,7 +240,7 @@ func (e *Engine) stopQueueIfIdle() {
 	busy := len(e.held) > 0
 	e.mu.Unlock()
 	if err := e.queue.stopIfIdle(ctx, busy); err != nil {
-		e.opts.Log.Warn("the queue does not rest", "error", err)
+		e.opts.Log.Warn("cannot suspend the idle job queue", "error", err)
 	}
 }
 
@@ -249,7 +249,7 @@ func (e *Engine) enqueueDueJobs() {
 	defer cancel()
 	ids, err := e.journal.DueOperations(ctx, e.now(), 1000)
 	if err != nil {
-		e.opts.Log.Warn("cannot ask for due operations", "error", err)
+		e.opts.Log.Warn("cannot list due operations", "error", err)
 		return
 	}
 	ids = e.filterUnheld(ids)

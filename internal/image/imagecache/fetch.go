@@ -131,7 +131,7 @@ func (d *download) verifyExisting() error {
 		return err
 	}
 	if got := hex.EncodeToString(d.hash.Sum(nil)); got != d.meta.SHA256 {
-		d.cache.Log.Warn("an image on disk is not what it was", "image", d.ref.String(), "sha256", got)
+		d.cache.Log.Warn("a cached image is corrupt", "image", d.ref.String(), "sha256", got)
 		return errChanged
 	}
 	return nil

@@ -97,7 +97,7 @@ func New(o Options) *Cache {
 	if err := c.load(); err != nil {
 		c.dirErr = fleet.Errorf(fleet.Invalid, "cannot cache images: %w", err).
 			WithHint("make %s a directory that the manager can write to, or %s", o.Dir, o.BypassHint)
-		c.Log.Warn("no images can be kept", "error", err)
+		c.Log.Warn("the image cache is unavailable", "error", err)
 	}
 	return c
 }
@@ -173,7 +173,7 @@ func (c *Cache) getOrCreate(ref imageRef) (img *image, needsFetch bool) {
 	key := c.key(ref)
 	img = c.images[key]
 	if img != nil && img.isDamaged() {
-		c.Log.Warn("an image on disk was deleted or cut short: it is fetched again", "image", ref.String(), "file", img.basePath)
+		c.Log.Warn("a cached image is missing or truncated; downloading it again", "image", ref.String(), "file", img.basePath)
 		c.removeFiles(img)
 		img = nil
 	}

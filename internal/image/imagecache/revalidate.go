@@ -25,7 +25,7 @@ func (c *Cache) isCurrent(ctx context.Context, img *image, ref imageRef) bool {
 
 	remoteMeta, err := c.fetchMetadata(ctx, ref)
 	if err != nil {
-		c.Log.Warn("the source of an image does not answer; what we have is used", "image", ref.String(), "error", err)
+		c.Log.Warn("an image source is unreachable; using the cached copy", "image", ref.String(), "error", err)
 	}
 	if err == nil && !cachedMeta.matches(remoteMeta) {
 		return false

@@ -65,7 +65,7 @@ func (c *Cache) serve(w http.ResponseWriter, r *http.Request, ref imageRef) {
 	w.Header().Set("Content-Type", "application/octet-stream")
 	http.ServeContent(w, r, "", time.Time{}, reader)
 	if reader.err != nil {
-		c.Log.Warn("image not served to its end", "image", ref.String(), "to", clientAddr, "at", reader.offset, "error", reader.err)
+		c.Log.Warn("an image download was interrupted", "image", ref.String(), "to", clientAddr, "at", reader.offset, "error", reader.err)
 		panic(http.ErrAbortHandler)
 	}
 }

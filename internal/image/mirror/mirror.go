@@ -145,6 +145,6 @@ func (c *rejectedClients) add(from netip.Addr, now time.Time, log *slog.Logger) 
 	entry.Requests, entry.Last = entry.Requests+1, now
 	if now.Sub(c.warnedAt) > time.Minute {
 		c.warnedAt = now
-		log.Warn("images are refused: no node has this address; to allow it, add it to the setting mirror-from", "from", from)
+		log.Warn("rejected an image pull from an unknown address; to allow it, add it to mirror-from", "from", from)
 	}
 }

@@ -50,7 +50,7 @@ func (repo upstreamRepo) cachedLookup(ctx context.Context, tag string, fetch fun
 		case cached.Digest == "" || kind == fleet.NotFound || kind == fleet.Forbidden:
 			return current, err
 		}
-		m.Log.Info("a registry does not answer: the last known image of the tag is used", "image", repo.String()+":"+tag, "since", checkedAt, "error", err)
+		m.Log.Info("a registry is unreachable; serving the tag's cached image", "image", repo.String()+":"+tag, "since", checkedAt, "error", err)
 		return cached, nil
 	})
 }

@@ -180,7 +180,7 @@ func (a *Access) refuseSignOn(r *http.Request, account signon.Identity, err erro
 // recordSignOn writes an event of the manager about single sign-on. A failure does not change the answer to the request.
 func (a *Access) recordSignOn(ctx context.Context, verb, personID, text string) {
 	if err := a.store.Audit(context.WithoutCancel(ctx), "talos-manager", verb, "login", personID, text); err != nil && a.Log != nil {
-		a.Log.Warn("an event of single sign-on was not recorded", "event", verb, "error", err)
+		a.Log.Warn("cannot record an SSO event", "event", verb, "error", err)
 	}
 }
 

@@ -63,7 +63,7 @@ func (f *Forwarder) follow(ctx context.Context, r Receiver) {
 	changes, tick := f.Store.Changes(ctx), time.Tick(retryInterval)
 	for {
 		if err := f.CatchUp(ctx, r); err != nil && ctx.Err() == nil {
-			f.Log.Warn("the audit log is not passed on", "receiver", r.Name, "error", err)
+			f.Log.Warn("cannot forward the audit log", "receiver", r.Name, "error", err)
 		}
 		if !waitForEntries(changes, tick) {
 			return

@@ -122,7 +122,7 @@ func (ad *Adopter) recordFacts(ctx context.Context, s *fleet.Server) {
 	}
 	facts.At = ad.Now()
 	if err := ad.Store.SetFacts(ctx, s.ID, facts); err != nil {
-		ad.Log.Warn("cannot save the hardware of a server that was taken over", "server", s.ID, "error", err)
+		ad.Log.Warn("cannot save the hardware of an adopted server", "server", s.ID, "error", err)
 		return
 	}
 	s.Facts = facts

@@ -83,7 +83,7 @@ func (ad *Adopter) finishAdoption(ctx context.Context, s fleet.Server, facts []f
 	i := slices.IndexFunc(facts, func(f fleet.Facts) bool { return f.UUID == s.LastNodeUUID })
 	if s.Facts.At.IsZero() && i >= 0 {
 		if err := ad.Store.SetFacts(ctx, s.ID, facts[i]); err != nil {
-			ad.Log.Warn("cannot save the hardware of a server that was taken over", "server", s.ID, "error", err)
+			ad.Log.Warn("cannot save the hardware of an adopted server", "server", s.ID, "error", err)
 		}
 	}
 	if why, err := ad.NotReadyReason(ctx, s); err == nil && why == "" && ad.SetServerState(ctx, s, fleet.Ready) == nil {

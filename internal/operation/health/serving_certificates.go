@@ -34,7 +34,7 @@ func ApproveServingRequests(ctx context.Context, r *operation.Runner, k *kube.Cl
 	for _, d := range decisions {
 		switch {
 		case d.Err == nil:
-			r.Log.Info("certificate of a kubelet approved", "cluster", cluster.Name, "node", d.Node)
+			r.Log.Info("approved a kubelet serving certificate", "cluster", cluster.Name, "node", d.Node)
 		case err == nil && fleet.KindOf(d.Err) != fleet.Refused && fleet.KindOf(d.Err) != fleet.Conflict: // another approver may have been faster
 			err = d.Err
 		}

@@ -121,7 +121,7 @@ func (o *Operations) prepareFactoryImage(ctx context.Context, s fleet.Server, re
 	create := func(yaml string) (string, error) {
 		id, err := o.Factory.CreateSchematic(ctx, yaml)
 		if err != nil && mayBeCached && fleet.KindOf(err) == fleet.Unavailable {
-			o.Log.Warn("the image factory does not answer; the image may be in the cache", "error", err)
+			o.Log.Warn("Image Factory is unreachable; the image may be cached", "error", err)
 			return o.Factory.SchematicID(yaml)
 		}
 		return id, err

@@ -96,7 +96,7 @@ func (o *Operations) Install(ctx context.Context, actor, ref string, options Opt
 		return op, err
 	}
 	if err := o.clusters.EnsureBootstrap(ctx, actor, s); err != nil { // the first step tries again
-		o.Log.Warn("bootstrap not ordered yet", "server", s.ID, "error", err)
+		o.Log.Warn("cannot start the bootstrap yet", "server", s.ID, "error", err)
 	}
 	return op, o.AuditRequested(ctx, op, "install Talos on "+s.Name)
 }

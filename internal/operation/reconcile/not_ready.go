@@ -81,7 +81,7 @@ func (r *Reconciler) refreshPowerStates(ctx context.Context, down []notReadyServ
 		queries++
 		power, err := r.queryPower(queryCtx, s.Server, periodic)
 		if err != nil && fleet.KindOf(err) != fleet.NotFound {
-			r.Log.Warn("power of an unhealthy server unknown", "server", s.ID, "error", err)
+			r.Log.Warn("cannot read the power state of an unhealthy server", "server", s.ID, "error", err)
 			failedAccounts[s.AccountID] = true
 			continue
 		}

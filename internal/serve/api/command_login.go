@@ -42,7 +42,7 @@ func (a *api) exchangeCode(r *http.Request) (status int, _ loginAnswer) {
 		return http.StatusOK, loginAnswer{AccessToken: text, TokenType: "Bearer", ExpiresIn: int(t.ExpiresAt.Sub(t.CreatedAt).Seconds())}
 	}
 	if status := httpd.StatusForKind(fleet.KindOf(err)); status >= http.StatusInternalServerError {
-		a.Log.Error("login of a command", "error", err)
+		a.Log.Error("CLI login", "error", err)
 		return status, loginAnswer{Error: "server_error", Description: "the manager could not complete the login; see its log"}
 	}
 	return http.StatusBadRequest, loginAnswer{Error: "invalid_grant", Description: err.Error()}

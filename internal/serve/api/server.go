@@ -263,7 +263,7 @@ func (a *api) rescueServer(ctx context.Context, in *ByRef) (*body[client.Operati
 func (a *api) operationResponse(ctx context.Context, o fleet.Operation, err error) (*body[client.Operation], error) {
 	if err != nil {
 		if o.ID != "" && !errors.Is(err, context.Canceled) { // the operation is running; only a later action failed
-			a.Log.Error("operation was started, but not all that belongs to it", "operation", o.ID, "error", err)
+			a.Log.Error("an operation started, but a follow-up action failed", "operation", o.ID, "error", err)
 		}
 		return nil, err
 	}

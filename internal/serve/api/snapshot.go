@@ -81,7 +81,7 @@ func (a *api) fileResponse(name string, size int64, data io.ReadCloser) *huma.St
 		w.Header().Set("Cache-Control", "no-store")
 		w.Header().Set("Content-Length", strconv.FormatInt(size, 10)) // lets the client detect truncation
 		if _, err := io.Copy(w, data); err != nil {
-			a.Log.Warn("a file was not sent to its end", "file", name, "error", err)
+			a.Log.Warn("a download was interrupted", "file", name, "error", err)
 		}
 	}}
 }

@@ -123,7 +123,7 @@ func (a *App) openDatabase(ctx context.Context) error {
 	a.box = box
 	a.Settings.enableKeyReload(box)
 	if file := sealKeyLocation(a.Settings); a.Settings.hasSealKeyFile() && seal.IsWorldReadable(file) {
-		a.log.Warn("everybody on this machine can read the key that opens all secrets", "file", file,
+		a.log.Warn("the seal key is readable by all local users", "file", file,
 			"hint", "chmod 600, and give it to the user that runs the manager. If it is mounted: defaultMode 0400 and an fsGroup (Kubernetes), or mode 0400 and uid (Docker)")
 	}
 	a.Store, err = store.Open(ctx, store.Options{
@@ -158,7 +158,7 @@ func (a *App) buildComponents(ctx context.Context, o Options) (err error) {
 		return err
 	}
 	if a.Access.PasswordReplaced {
-		a.log.Warn("the password file had another password than the replicas that share the database: it has theirs now; to choose one, set BASIC_AUTH_PASSWORD for all", "file", a.Access.PasswordFile)
+		a.log.Warn("updated the password file to match the other replicas; to override, set BASIC_AUTH_PASSWORD on all", "file", a.Access.PasswordFile)
 	}
 
 	a.Logs = a.newLogReceiver(o.Dial)
@@ -278,7 +278,7 @@ func (a *App) writeHealth(w http.ResponseWriter, r *http.Request, err error) {
 		w.Write([]byte("ok\n"))
 		return
 	}
-	a.log.Error("the database does not work", "error", err)
+	a.log.Error("the database is unavailable", "error", err)
 	text := "the database is unavailable"
 	if _, authErr := a.Access.Authenticate(r); authErr == nil {
 		text = err.Error() + "\n" + fleet.HintOf(err)

@@ -315,12 +315,12 @@ func (a *App) runBackups(ctx context.Context) {
 	for {
 		for _, folder := range []string{a.Settings.scratchDir(), os.TempDir(), a.Settings.BackupDir} {
 			if err := store.RemoveAbandonedScratchDirs(folder); err != nil && folder != "" {
-				a.log.Warn("what is left of a backup is not cleared away", "error", err)
+				a.log.Warn("cannot clean up an incomplete backup", "error", err)
 			}
 		}
 		if a.Settings.BackupDir != "" {
 			if err := a.backUpIfDue(ctx, time.Now()); err != nil && ctx.Err() == nil {
-				a.log.Error("no backup was made", "error", err, "hint", fleet.HintOf(err))
+				a.log.Error("backup failed", "error", err, "hint", fleet.HintOf(err))
 			}
 		}
 		if !wait.Sleep(ctx, backupCheckInterval) {
@@ -364,7 +364,7 @@ func (a *App) backUpIfDue(ctx context.Context, now time.Time) error {
 	} else if err := a.Store.BackUpDatabase(ctx, file); err != nil {
 		return err
 	}
-	a.log.Info("backup made", "file", file)
+	a.log.Info("backup created", "file", file)
 	files = slices.DeleteFunc(files, func(f string) bool { return f == file })
 	for len(files) >= a.Settings.BackupKeep { // only now that the new backup exists
 		if err := os.Remove(files[0]); err != nil {

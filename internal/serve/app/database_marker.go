@@ -34,7 +34,7 @@ func (a *App) checkDatabase(ctx context.Context) error {
 	}
 	marker, err := readMarker(a.Settings)
 	if err != nil {
-		a.log.Warn("it is not known which database belongs to the data folder", "error", err)
+		a.log.Warn("cannot determine the data directory's database", "error", err)
 	}
 	a.NewDatabase = marker.ID == "" && identity.Empty()
 	reason := marker.describeLoss(identity)
@@ -46,7 +46,7 @@ func (a *App) checkDatabase(ctx context.Context) error {
 			WithHint("if the correct database is elsewhere, set --data-dir or DATABASE_URL, or copy it here with its -wal and -shm files. If it is lost, restore the latest backup: talos-manager backup restore FILE. To use this one: talos-manager serve --accept-database")
 	}
 	if err := writeMarker(a.Settings, identity); err != nil {
-		a.log.Debug("which database belongs to the data folder is not written down", "error", err)
+		a.log.Debug("cannot record the data directory's database", "error", err)
 	}
 	return nil
 }
@@ -87,7 +87,7 @@ func (a *App) runMarkerUpdates(ctx context.Context) {
 			err = writeMarker(a.Settings, identity)
 		}
 		if err != nil {
-			a.log.Debug("which database belongs to the data folder is not written down", "error", err)
+			a.log.Debug("cannot record the data directory's database", "error", err)
 			continue
 		}
 		last = identity

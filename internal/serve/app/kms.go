@@ -32,7 +32,7 @@ func (a *App) listenKMS(ctx context.Context) (serve func(context.Context), err e
 	}
 	return func(ctx context.Context) {
 		if err := a.ServeKMS(ctx, l); err != nil {
-			a.log.Error("encrypted disks are not opened any more", "error", err)
+			a.log.Error("the KMS stopped; encrypted disks cannot be unlocked", "error", err)
 		}
 	}, nil
 }
@@ -58,7 +58,7 @@ func (a *App) newKMSServer(ctx context.Context) (s *kms.Server, options []grpc.S
 	if a.tls != nil {
 		options = append(options, grpc.Creds(credentials.NewTLS(a.tls)))
 	} else {
-		a.log.Warn("passphrases of disks go over the network unencrypted: set tls-cert and tls-key, or let nobody else into that network", "listen", a.Settings.KMSListen)
+		a.log.Warn("the KMS sends disk passphrases unencrypted: set tls-cert and tls-key, or use a trusted network", "listen", a.Settings.KMSListen)
 	}
 	return &kms.Server{Records: kmsRecords{a.Store}, Box: seal.NewBox(key), MaxCacheAge: a.Settings.KMSMaxCacheAge, Log: a.log, Now: time.Now}, options, nil
 }

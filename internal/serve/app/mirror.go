@@ -97,10 +97,10 @@ const mirrorFilesDir = "files"
 func (a *App) clearMirrorFiles(context.Context) {
 	n, err := imagecache.Clear(filepath.Join(a.mirrorDir(), mirrorFilesDir))
 	if err != nil {
-		a.log.Warn("images of containers stay, though the mirror is off", "error", err)
+		a.log.Warn("cannot delete the images of the disabled registry cache", "error", err)
 	}
 	if n > 0 {
-		a.log.Info("images of containers are deleted, because the mirror is off", "bytes", n)
+		a.log.Info("deleted the images of the disabled registry cache", "bytes", n)
 	}
 }
 
@@ -160,7 +160,7 @@ func (a *App) listenMirror() (serve func(context.Context), address string, err e
 		running.Go(func() { panics.Supervise(ctx, a.log, "registry cache", a.Mirror.Run) })
 		running.Go(func() { panics.Supervise(ctx, a.log, "registry cache", a.runMirrorCache) })
 		if err := httpd.Serve(ctx, l, httpd.Options{Handler: a.Mirror, Log: a.log, TLS: a.tls}); err != nil {
-			a.log.Error("nodes get no images from here any more", "error", err)
+			a.log.Error("the registry cache stopped", "error", err)
 		}
 		running.Wait()
 	}, l.Addr().String(), nil

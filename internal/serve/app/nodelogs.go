@@ -55,7 +55,7 @@ func (a *App) newLogReceiver(dial logs.DialFunc) *logs.Receiver {
 	}
 	logStore := &logs.Store{Dir: filepath.Join(a.Settings.DataDir, "logs"), MaxBytes: s.MaxBytes, MaxAge: s.MaxAge, Log: a.log, Now: time.Now}
 	if err := logStore.Open(); err != nil {
-		a.log.Warn("some logs of nodes cannot be read", "folder", logStore.Dir, "error", err)
+		a.log.Warn("cannot read some node logs", "folder", logStore.Dir, "error", err)
 	}
 	r := &logs.Receiver{Store: logStore, AllowFrom: s.AllowFrom, Log: a.log, ListNodes: func(ctx context.Context) ([]logs.Node, error) { return listLogSenders(ctx, a.Store) }}
 	if s.ForwardTo != "" {
@@ -103,7 +103,7 @@ func (a *App) listenNodeLogs() (serve func(context.Context), address string, err
 			running.Go(func() { panics.Supervise(ctx, a.log, "forward node logs", forward) })
 		}
 		if err := a.Logs.Serve(ctx, l, packets); err != nil {
-			a.log.Error("logs of nodes are not received any more", "error", err)
+			a.log.Error("the node log receiver stopped", "error", err)
 		}
 		stop() // the store stops last, so that it flushes everything
 		running.Wait()

@@ -57,7 +57,7 @@ func (a *App) markRunning(l net.Listener) {
 	}
 	lock, err := writeRunning(a.Settings.DataDir, Running{PID: os.Getpid(), URL: a.localURL(l), Namespace: pidNamespace()})
 	if err != nil {
-		a.log.Warn("commands on this computer will not find the manager by its data folder", "error", err)
+		a.log.Warn("the local CLI cannot discover the manager through its data directory", "error", err)
 		return
 	}
 	a.runningLock.Store(lock)

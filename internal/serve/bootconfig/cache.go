@@ -102,7 +102,7 @@ func (h *Handler) RunPrerenderer(ctx context.Context) {
 	for {
 		begun := time.Now()
 		if err := h.fillCache(ctx); err != nil && ctx.Err() == nil {
-			h.Log.Warn("configs are not made in advance at the moment", "error", err)
+			h.Log.Warn("cannot prerender machine configs", "error", err)
 		}
 		// Stay idle most of the time, however much changes.
 		if !wait.Sleep(ctx, max(time.Second, 10*time.Since(begun))) || !waitForRelevantChange(changes) {
@@ -126,7 +126,7 @@ func (h *Handler) fillCache(ctx context.Context) error {
 		group.Go(func() error {
 			rendered, err := h.render(ctx, configCode)
 			if err != nil { // the server's request will report it
-				h.Log.Debug("config not made in advance", "server", configCode.ServerID, "error", err)
+				h.Log.Debug("cannot prerender a machine config", "server", configCode.ServerID, "error", err)
 				return nil
 			}
 			h.cache.put(rendered)

@@ -37,7 +37,7 @@ func (h *Handler) reportUnexpectedRequest(ctx context.Context, source string) bo
 		return id != ""
 	}
 	if err := h.recordUnexpectedRequest(ctx, id, source, now); err != nil {
-		h.Log.Warn("request for a config not recorded", "server", id, "source", source, "error", err)
+		h.Log.Warn("cannot record a machine config request", "server", id, "source", source, "error", err)
 	}
 	return true
 }

@@ -84,8 +84,8 @@ func (w *certWarner) warnIfNeeded(c *tls.Certificate, err error) {
 		hint = "set acme-eab-key-id and acme-eab-hmac-key to the values from your CA account"
 	}
 	if err != nil {
-		w.acme.Log.Error("there is no certificate for the web page", "host", w.acme.Host, "authority", w.acme.Directory, "error", err, "hint", hint)
+		w.acme.Log.Error("cannot obtain the console's TLS certificate", "host", w.acme.Host, "authority", w.acme.Directory, "error", err, "hint", hint)
 		return
 	}
-	w.acme.Log.Error("the certificate of the web page is not renewed", "host", w.acme.Host, "authority", w.acme.Directory, "ends", c.Leaf.NotAfter, "hint", hint)
+	w.acme.Log.Error("cannot renew the console's TLS certificate", "host", w.acme.Host, "authority", w.acme.Directory, "ends", c.Leaf.NotAfter, "hint", hint)
 }

@@ -131,11 +131,11 @@ func TestARejectionByTheCAIsLogged(t *testing.T) {
 	}
 	ask(a.Host)
 	ask(a.Host)
-	if text := log.String(); strings.Count(text, "there is no certificate") != 1 || !strings.Contains(text, "403") {
+	if text := log.String(); strings.Count(text, "cannot obtain") != 1 || !strings.Contains(text, "403") {
 		t.Errorf("it says %s", text)
 	}
 
-	for left, want := range map[time.Duration]string{45 * 24 * time.Hour: "", 25 * 24 * time.Hour: "", 10 * 24 * time.Hour: "is not renewed"} {
+	for left, want := range map[time.Duration]string{45 * 24 * time.Hour: "", 25 * 24 * time.Hour: "", 10 * 24 * time.Hour: "cannot renew"} {
 		log.Reset()
 		w := certWarner{acme: a}
 		w.warnIfNeeded(&tls.Certificate{Leaf: &x509.Certificate{NotBefore: time.Now().Add(left - 90*24*time.Hour), NotAfter: time.Now().Add(left)}}, nil)

@@ -94,7 +94,7 @@ func (s *Server) refresh(ctx context.Context) {
 	defer cancel()
 	all, err := s.Records.Machines(ctx)
 	if err != nil {
-		s.Log.Warn("encrypted disks are opened by what was known before: the database does not answer", "error", err)
+		s.Log.Warn("the database is unreachable; the KMS uses cached records", "error", err)
 		return
 	}
 	s.mu.Lock()
@@ -180,10 +180,10 @@ func (s *Server) authorize(ctx context.Context, uuid, action string) (m Machine,
 		}
 	}
 	if len(matches) == 0 {
-		s.Log.Warn("an unknown machine asks to open a disk", "uuid", uuid, "from", from)
+		s.Log.Warn("KMS request from an unknown machine", "uuid", uuid, "from", from)
 		return m, uuid, status.Error(codes.PermissionDenied, "no assigned server has this UUID")
 	}
-	s.Log.Warn("a server wants a disk opened from an address that is not its own", "server", matches[0].Name, "from", from)
+	s.Log.Warn("KMS request from an address that does not belong to the server", "server", matches[0].Name, "from", from)
 	s.mu.Lock()
 	throttled := s.Now().Sub(s.lastRejection[matches[0].ID]) < rejectionAuditInterval
 	if !throttled {

@@ -86,7 +86,7 @@ func (f *Forwarder) LastError() string {
 func (f *Forwarder) Run(ctx context.Context, s *Store) {
 	_, follower, err := s.Follow(ctx, Query{})
 	if err != nil { // only possible with an invalid filter
-		f.log.Error("logs of nodes are not passed on", "error", err)
+		f.log.Error("cannot forward node logs", "error", err)
 		return
 	}
 	defer follower.Close()
@@ -128,7 +128,7 @@ func (f *Forwarder) sendWithRetry(ctx context.Context, lines []Line) {
 		if err == nil {
 			f.Sent.Add(int64(len(lines)))
 			if f.lastError.Swap(nil) != nil {
-				f.log.Info("logs of nodes are passed on again", "to", f.Name)
+				f.log.Info("resumed forwarding node logs", "to", f.Name)
 			}
 			return
 		}
@@ -138,7 +138,7 @@ func (f *Forwarder) sendWithRetry(ctx context.Context, lines []Line) {
 		}
 		reason := err.Error()
 		if previous := f.lastError.Swap(&reason); previous == nil || *previous != reason {
-			f.log.Warn("logs of nodes are not passed on", "to", f.Name, "error", err)
+			f.log.Warn("cannot forward node logs", "to", f.Name, "error", err)
 		}
 		if _, rejected := errors.AsType[*rejectedError](err); rejected {
 			f.Lost.Add(int64(len(lines)))

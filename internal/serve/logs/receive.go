@@ -86,7 +86,7 @@ func (r *Receiver) refreshNodes(ctx context.Context) {
 	r.refreshedAt.Store(time.Now().UnixNano())
 	if err != nil {
 		if ctx.Err() == nil {
-			r.Log.Warn("lines of nodes are taken by what was known of servers before: the database does not answer", "error", err)
+			r.Log.Warn("the database is unreachable; the log receiver uses cached records", "error", err)
 		}
 		return
 	}
@@ -154,7 +154,7 @@ func (r *Receiver) serveConn(ctx context.Context, c net.Conn) {
 		s.flush()
 		if err != nil {
 			if !errors.Is(err, io.EOF) && ctx.Err() == nil {
-				r.Log.Debug("a node stopped to send its logs", "from", s.from, "error", err)
+				r.Log.Debug("a node stopped sending logs", "from", s.from, "error", err)
 			}
 			return
 		}

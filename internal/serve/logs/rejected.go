@@ -37,7 +37,7 @@ func (s *rejectedSenders) add(from netip.Addr, name string, now time.Time, log *
 	entry.Name, entry.Last = name, now
 	if entry.Lines++; now.Sub(s.warnedAt) > time.Minute {
 		s.warnedAt = now
-		log.Warn("logs are refused: they come from an address that is no server's; to take them, add it to the setting node-logs-from", "from", from, "names", name, "refused", s.lines)
+		log.Warn("rejected logs from an unknown address; to allow it, add it to node-logs-from", "from", from, "names", name, "refused", s.lines)
 	}
 }
 

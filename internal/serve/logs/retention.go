@@ -86,7 +86,7 @@ func (s *Store) removeFile(n *nodeLog, f *file) bool {
 		return false
 	}
 	if err := os.Remove(f.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		s.Log.Warn("old logs of nodes stay", "file", f.path, "error", err)
+		s.Log.Warn("cannot delete old node logs", "file", f.path, "error", err)
 		return false
 	}
 	n.mu.Lock()

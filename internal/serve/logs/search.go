@@ -102,7 +102,7 @@ func (s *Store) search(ctx context.Context, q Query, sources []source) (SearchRe
 				}
 				err := panics.Catch(s.Log, "node logs", func() error { return w.searchSource(ctx, src) })
 				if err != nil { // the other files are still usable
-					s.Log.Warn("a file of logs is damaged: a search passes over a part of it", "file", src.file.path, "error", err)
+					s.Log.Warn("search skipped a corrupt part of a log file", "file", src.file.path, "error", err)
 				}
 			}
 		})

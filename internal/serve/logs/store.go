@@ -206,7 +206,7 @@ func (s *Store) warnAboutLoss() {
 	if lost == s.warnedLost || s.Now().Sub(s.warnedAt) < time.Minute {
 		return
 	}
-	s.Log.Warn("lines of nodes were lost", "lines", lost-s.warnedLost, "why", *s.lostReason.Load())
+	s.Log.Warn("dropped node log lines", "lines", lost-s.warnedLost, "why", *s.lostReason.Load())
 	s.warnedAt, s.warnedLost = s.Now(), lost
 }
 
@@ -325,7 +325,7 @@ func (s *Store) appendToFile(f *file, text []byte) error {
 func (s *Store) compactOrFinish(n *nodeLog, f *file) {
 	if int(f.rawSize)/f.chunks < smallChunkSize {
 		if err := s.compactFile(n, f); err != nil {
-			s.Log.Warn("a file of logs stays larger than it has to be", "file", f.path, "error", err)
+			s.Log.Warn("cannot compact a log file", "file", f.path, "error", err)
 		} else if f.rawSize <= maxFileBytes && s.Now().Sub(f.openedAt) <= maxFileAge {
 			return
 		}
@@ -333,7 +333,7 @@ func (s *Store) compactOrFinish(n *nodeLog, f *file) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if err := f.finish(); err != nil { // it stays readable and is renamed at the next start
-		s.Log.Warn("a file of logs keeps its name", "file", f.path, "error", err)
+		s.Log.Warn("cannot rename a log file", "file", f.path, "error", err)
 	}
 }
 

@@ -58,7 +58,7 @@ func (s *site) logoutByProvider(w http.ResponseWriter, r *http.Request) error {
 	case fleet.KindOf(err) == fleet.Invalid:
 		http.Error(w, err.Error(), http.StatusBadRequest)
 	default:
-		s.Log.Warn("a logout by the provider of single sign-on failed", "error", err)
+		s.Log.Warn("SSO back-channel logout failed", "error", err)
 		http.Error(w, "the logout failed", httpd.StatusForKind(fleet.KindOf(err)))
 	}
 	return nil

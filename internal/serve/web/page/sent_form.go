@@ -238,7 +238,7 @@ func (s *Site) DeleteSentForm(r *http.Request) {
 		return
 	}
 	if err := s.Store.DeleteForm(r.Context(), from.Query().Get(sentParam)); err != nil {
-		s.Log.Warn("a form that was sent is kept until its time is up", "error", err)
+		s.Log.Warn("cannot delete a submitted form; it remains until it expires", "error", err)
 	}
 }
 
