@@ -67,6 +67,8 @@ type NewCluster struct {
 	DiskPolicy        string `json:"diskPolicy,omitempty"`
 	Secrets           string `json:"secrets,omitempty" writeOnly:"true" doc:"secrets of an existing cluster to adopt: secrets.yaml from talosctl gen secrets, or a control plane machine config, whose versions, networks and settings are also imported; absent: generated"`
 	Firewall          bool   `json:"firewall,omitempty" doc:"enable the firewall, so that nodes expose only required ports; cannot be combined with secrets"`
+
+	Setup *ClusterSetup `json:"setup,omitempty" flag:"-" form:"-" doc:"add-ons and patches; cannot be combined with secrets"`
 }
 
 // ClusterChange is a partial update of a cluster. Nil fields stay unchanged. New versions take effect on a running cluster only

@@ -52,6 +52,9 @@ type NewServers struct {
 	Name             string      `json:"name,omitempty" doc:"the servers are named NAME-1, NAME-2 and so on; only for one role; default: CLUSTER-control-plane and CLUSTER-worker"`
 	Agreed           Price       `json:"agreed,omitzero" doc:"quoted monthly cost; nothing is ordered without it, or if the current net cost is higher"`
 
+	CreateNetwork      bool `json:"createNetwork,omitempty" doc:"create a private network for newCluster"`
+	CreateLoadBalancer bool `json:"createLoadBalancer,omitempty" doc:"create an API load balancer for newCluster"`
+
 	// IdempotencyKey is sent as the Idempotency-Key header. Repeating a request with the same key returns its orders
 	// instead of ordering again, so set it if you retry CreateServers.
 	IdempotencyKey string `json:"-"`
@@ -68,6 +71,17 @@ type Quote struct {
 	Replaces   []Order        `json:"replaces,omitempty" doc:"unfilled orders for the same cluster and role, which are cancelled"`
 	Limits     string         `json:"limits,omitempty" doc:"how the servers count against the project's limits"`
 	Seconds    int            `json:"seconds,omitempty" doc:"estimated time until all servers are nodes"`
+
+	Resources    []QuotedResource `json:"resources,omitempty" doc:"also created, and included in monthly"`
+	TokenWarning string           `json:"tokenWarning,omitempty" doc:"set if the new cluster's add-ons require shareToken"`
+}
+
+// QuotedResource is a network or a load balancer of a quote.
+type QuotedResource struct {
+	Kind    string `json:"kind" enum:"network,load-balancer"`
+	Name    string `json:"name"`
+	Details string `json:"details" doc:"like 10.0.0.0/16, or lb11 in fsn1"`
+	Monthly Price  `json:"monthly"`
 }
 
 // QuotedServer is a server of a quote.
