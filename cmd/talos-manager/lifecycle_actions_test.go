@@ -59,7 +59,7 @@ func (c *clusterModel) upInCloud(count int, flags ...string) {
 
 	m := c.nodes()[0].Machine
 	c.note("a CSI driver attaches a volume to %s", m.Name)
-	c.sim.Cloud.AddVolume(m, fmt.Sprint("pvc-", m.Number), 10)
+	c.sim.Cloud.AddVolume(m, fmt.Sprint("pvc-", m.Number, "-", len(c.sim.Cloud.Volumes(m.Project))), 10)
 }
 
 func (c *clusterModel) up(size int, flags ...string) {

@@ -335,15 +335,6 @@ func parseID(s string) int64 {
 	return n
 }
 
-// emptyListHandler lists a kind of resource that the simulator never has.
-func emptyListHandler(plural string) func(*cloudCall) response {
-	return func(c *cloudCall) response { return listResponse(c, plural, nil) }
-}
-
-func notFoundHandler(what string) func(*cloudCall) response {
-	return func(*cloudCall) response { return notFound(what) }
-}
-
 // handleRemovedEndpoint responds as /datacenters does since 2026-10-01.
 func handleRemovedEndpoint(*cloudCall) response {
 	return cloudErrorWithDetails(http.StatusGone, "deprecated_api_endpoint", "this endpoint was removed",

@@ -8,9 +8,8 @@ import (
 	"github.com/hetznercloud/hcloud-go/v2/hcloud/schema"
 )
 
-// attachments are what outlives a server, and goes on costing. They are only listed: see AddVolume and the functions near it.
+// attachments are what outlives a server, and goes on costing. They are only listed: see AddFloatingIP.
 type attachments struct {
-	volumes       []schema.Volume
 	floatingIPs   []schema.FloatingIP
 	snapshots     []schema.Image
 	unassignedIPs []schema.PrimaryIP
@@ -18,7 +17,7 @@ type attachments struct {
 
 func (cl *Cloud) attachmentRoutes() (routes []cloudRoute) {
 	for plural, items := range map[string]func(*cloudCall) []listItem{
-		"volumes": volumeItems, "floating_ips": floatingIPItems, "primary_ips": cl.primaryIPItems, "images": cl.imageAndSnapshotItems,
+		"floating_ips": floatingIPItems, "primary_ips": cl.primaryIPItems, "images": cl.imageAndSnapshotItems,
 	} {
 		routes = append(routes,
 			cloudRoute{"GET", "/" + plural, func(c *cloudCall) response { return listResponse(c, plural, items(c)) }},
@@ -27,13 +26,6 @@ func (cl *Cloud) attachmentRoutes() (routes []cloudRoute) {
 			}})
 	}
 	return append(routes, cloudRoute{"DELETE", "/primary_ips/{id}", cl.deletePrimaryIP})
-}
-
-func volumeItems(c *cloudCall) (all []listItem) {
-	for _, v := range c.volumes {
-		all = append(all, listItem{id: v.ID, name: v.Name, created: v.Created, fields: map[string]string{"status": v.Status}, view: staticView(v)})
-	}
-	return all
 }
 
 func floatingIPItems(c *cloudCall) (all []listItem) {
@@ -99,14 +91,14 @@ func (cl *Cloud) deletePrimaryIP(c *cloudCall) response {
 func (s *cloudServer) hasID(id *int64) bool { return id != nil && *id == s.Number }
 
 // attachedTo returns the IDs of a server's volumes and floating IPs.
-func (a *attachments) attachedTo(v *cloudServer) (volumes, floatingIPs []int64) {
+func (p *project) attachedTo(v *cloudServer) (volumes, floatingIPs []int64) {
 	volumes, floatingIPs = []int64{}, []int64{}
-	for _, volume := range a.volumes {
-		if v.hasID(volume.Server) {
+	for _, volume := range p.volumes() {
+		if volume.server == v {
 			volumes = append(volumes, volume.ID)
 		}
 	}
-	for _, ip := range a.floatingIPs {
+	for _, ip := range p.floatingIPs {
 		if v.hasID(ip.Server) {
 			floatingIPs = append(floatingIPs, ip.ID)
 		}
@@ -114,15 +106,15 @@ func (a *attachments) attachedTo(v *cloudServer) (volumes, floatingIPs []int64) 
 	return volumes, floatingIPs
 }
 
-func (a *attachments) releaseAttachments(v *cloudServer) {
-	for i := range a.volumes {
-		if v.hasID(a.volumes[i].Server) {
-			a.volumes[i].Server = nil
+func (p *project) releaseAttachments(v *cloudServer) {
+	for _, volume := range p.volumes() {
+		if volume.server == v {
+			volume.server = nil
 		}
 	}
-	for i := range a.floatingIPs {
-		if v.hasID(a.floatingIPs[i].Server) {
-			a.floatingIPs[i].Server = nil
+	for i := range p.floatingIPs {
+		if v.hasID(p.floatingIPs[i].Server) {
+			p.floatingIPs[i].Server = nil
 		}
 	}
 }

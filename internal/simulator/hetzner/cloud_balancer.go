@@ -1,20 +1,24 @@
 package hetzner
 
 import (
-	"cmp"
 	"net"
 	"net/http"
 	"net/netip"
-	"slices"
-	"time"
 
 	"github.com/hetznercloud/hcloud-go/v2/hcloud/schema"
 )
 
-// lb11 is the only type of load balancer. Only GET /pricing has its price.
+// lb11 is the only type of load balancer. Cloud.balancerType adds its prices.
 var lb11 = schema.LoadBalancerType{
 	ID: 1, Name: "lb11", Description: "LB11", MaxConnections: 10000, MaxServices: 5, MaxTargets: 25, MaxAssignedCertificates: 10,
-	Prices: []schema.PricingLoadBalancerTypePrice{},
+}
+
+func (cl *Cloud) balancerType() schema.LoadBalancerType {
+	t := lb11
+	for _, l := range cl.catalog.locations {
+		t.Prices = append(t.Prices, schema.PricingLoadBalancerTypePrice(typePrice(l, balancerCents)))
+	}
+	return t
 }
 
 // loadBalancer forwards TCP from its public IPv4 address. It speaks neither HTTP nor the proxy protocol.
@@ -28,14 +32,16 @@ type loadBalancer struct {
 	privateIP  netip.Addr
 	services   []schema.LoadBalancerService
 	targets    []*balancerTarget
-	listeners  []net.Listener
+	listeners  map[int]net.Listener // by port
 	lastAction *action
 	turn       int // of the round robin
 }
 
 func (cl *Cloud) balancerRoutes() []cloudRoute {
 	const act = "/load_balancers/{id}/actions/"
-	types := func() []listItem { return []listItem{{id: lb11.ID, name: lb11.Name, view: staticView(lb11)}} }
+	types := func() []listItem {
+		return []listItem{{id: lb11.ID, name: lb11.Name, view: staticView(cl.balancerType())}}
+	}
 	return []cloudRoute{
 		{"GET", "/load_balancer_types", listHandler("load_balancer_types", types)},
 		{"GET", "/load_balancer_types/{id}", getHandler("load_balancer_type", types)},
@@ -44,7 +50,10 @@ func (cl *Cloud) balancerRoutes() []cloudRoute {
 		{"POST", act + "add_target", balancerAction(cl, "add_target", (*loadBalancer).addTarget)},
 		{"POST", act + "remove_target", balancerAction(cl, "remove_target", (*loadBalancer).removeTarget)},
 		{"POST", act + "add_service", balancerAction(cl, "add_service", (*loadBalancer).addService)},
+		{"POST", act + "update_service", balancerAction(cl, "update_service", (*loadBalancer).updateService)},
+		{"POST", act + "delete_service", balancerAction(cl, "delete_service", (*loadBalancer).deleteService)},
 		{"POST", act + "attach_to_network", balancerAction(cl, "attach_to_network", (*loadBalancer).attach)},
+		{"POST", act + "detach_from_network", balancerAction(cl, "detach_from_network", (*loadBalancer).detach)},
 	}
 }
 
@@ -65,15 +74,11 @@ func balancerAction[T any](cl *Cloud, command string, check func(*loadBalancer, 
 		if change == nil {
 			return errResp
 		}
-		if b.lastAction = b.startAction(c, command); b.lastAction.errorCode == "" {
+		if b.lastAction = cl.startResourceAction(c, command, "load_balancer", b); b.lastAction.errorCode == "" {
 			change()
 		}
 		return actionCreated(b.lastAction, nil)
 	}
-}
-
-func (b *loadBalancer) startAction(c *cloudCall, command string) *action {
-	return b.cloud.startAction(c, command, time.Second, []schema.ActionResourceReference{{ID: b.ID, Type: "load_balancer"}}, func() {}, func() {})
 }
 
 // balancerRequest is the part of POST /load_balancers that the simulator reads.
@@ -96,9 +101,12 @@ func (cl *Cloud) newLoadBalancer(c *cloudCall, meta resourceMeta) (resource, res
 		return nil, invalidField("location", "unknown location")
 	case !refersTo(in.Type, lb11.ID, lb11.Name):
 		return nil, invalidField("load_balancer_type", "unknown load balancer type")
+	case c.limits.LoadBalancers != 0 && len(c.balancers()) >= c.limits.LoadBalancers:
+		return nil, projectLimitExceeded("load_balancer_limit", "load balancer limit reached")
 	}
 	ipv4, ipv6 := cl.o.Addresses(meta.ID)
 	b := &loadBalancer{resourceMeta: meta, cloud: cl, project: c.project, location: loc, ipv4: ipv4, ipv6: ipv6.Addr().Next()}
+	b.listeners = map[int]net.Listener{}
 	cl.world.Net.SetUp(ipv4)
 	apply := func(change func(), refusal response) {
 		if change == nil && errResp.status == 0 {
@@ -131,6 +139,8 @@ func (b *loadBalancer) attach(in schema.LoadBalancerActionAttachToNetworkRequest
 		return nil, notFound("network")
 	case b.network != nil:
 		return nil, unprocessable("load_balancer_already_attached", "the load balancer is already attached to a network")
+	case len(n.Subnets) > 0 && n.Subnets[0].NetworkZone != b.location.NetworkZone:
+		return nil, unprocessable("no_subnet_available", "no subnet in the load balancer's network zone")
 	}
 	ip, found := n.findFreeIP(in.IP, b.project.usedIPs(n))
 	if !found {
@@ -139,28 +149,17 @@ func (b *loadBalancer) attach(in schema.LoadBalancerActionAttachToNetworkRequest
 	return func() { b.network, b.privateIP = n, netip.MustParseAddr(ip) }, response{}
 }
 
-// addService checks the health of targets at the destination port, whatever the request says.
-func (b *loadBalancer) addService(in schema.LoadBalancerActionAddServiceRequest) (func(), response) {
-	switch {
-	case in.Protocol != "tcp" || in.ListenPort == nil || in.DestinationPort == nil:
-		return nil, invalidField("protocol", "must be tcp, with listen_port and destination_port")
-	case slices.ContainsFunc(b.services, func(s schema.LoadBalancerService) bool { return s.ListenPort == *in.ListenPort }):
-		return nil, unprocessable("source_port_already_used", "the source port is already used")
-	case len(b.services) >= lb11.MaxServices:
-		return nil, limitExceeded("services per load balancer")
+func (b *loadBalancer) detach(in schema.LoadBalancerActionDetachFromNetworkRequest) (func(), response) {
+	if b.network == nil || b.network.ID != in.Network {
+		return nil, unprocessable("load_balancer_not_attached_to_network", "the load balancer is not in this network")
 	}
-	s := schema.LoadBalancerService{
-		Protocol: "tcp", ListenPort: *in.ListenPort, DestinationPort: *in.DestinationPort, Proxyprotocol: *cmp.Or(in.Proxyprotocol, new(false)),
-		HealthCheck: &schema.LoadBalancerServiceHealthCheck{
-			Protocol: "tcp", Port: *in.DestinationPort, Interval: int(healthInterval.Seconds()), Timeout: 10, Retries: 3,
-		},
-	}
-	return func() { b.services = append(b.services, s); b.listen(s) }, response{}
+	return func() { b.network = nil }, response{}
 }
 
 func (b *loadBalancer) view([]*cloudServer) any {
 	v := schema.LoadBalancer{
-		ID: b.ID, Name: b.Name, Labels: b.Labels, Created: b.Created, Location: b.location, LoadBalancerType: lb11, IncludedTraffic: 20 << 40,
+		ID: b.ID, Name: b.Name, Labels: b.Labels, Created: b.Created, Location: b.location, IncludedTraffic: 20 << 40,
+		LoadBalancerType: b.cloud.balancerType(), Protection: schema.LoadBalancerProtection{Delete: b.protected},
 		Algorithm: schema.LoadBalancerAlgorithm{Type: "round_robin"}, PrivateNet: []schema.LoadBalancerPrivateNet{},
 		Services: append([]schema.LoadBalancerService{}, b.services...), Targets: []schema.LoadBalancerTarget{},
 		PublicNet: schema.LoadBalancerPublicNet{

@@ -36,12 +36,16 @@ func (b *loadBalancer) check(t *balancerTarget, s schema.LoadBalancerService) (s
 }
 
 // nextBackend takes the healthy targets in turn. It returns nil if there is none.
-func (b *loadBalancer) nextBackend(s schema.LoadBalancerService) backend {
+func (b *loadBalancer) nextBackend(port int) backend {
 	b.cloud.mu.Lock()
 	defer b.cloud.mu.Unlock()
+	i := b.serviceAt(port)
+	if i < 0 {
+		return nil
+	}
 	var healthy []backend
 	for _, t := range b.expand(b.targets...) {
-		if _, dial := b.check(t, s); dial != nil {
+		if _, dial := b.check(t, b.services[i]); dial != nil {
 			healthy = append(healthy, dial)
 		}
 	}
@@ -51,29 +55,29 @@ func (b *loadBalancer) nextBackend(s schema.LoadBalancerService) backend {
 	return healthy[b.turn%len(healthy)]
 }
 
-func (b *loadBalancer) listen(s schema.LoadBalancerService) {
+func (b *loadBalancer) listen(port int) {
 	w := b.cloud.world
-	l, err := w.Net.Listen(netip.AddrPortFrom(b.ipv4, uint16(s.ListenPort)).String())
+	l, err := w.Net.Listen(netip.AddrPortFrom(b.ipv4, uint16(port)).String())
 	if err != nil {
 		w.Log.Error("the load balancer cannot listen", "name", b.Name, "error", err)
 		return
 	}
-	b.listeners = append(b.listeners, l)
+	b.listeners[port] = l
 	w.Go(func(context.Context) {
 		for {
 			conn, err := l.Accept()
 			if err != nil {
 				return
 			}
-			w.Go(func(ctx context.Context) { b.forward(ctx, conn, s) })
+			w.Go(func(ctx context.Context) { b.forward(ctx, conn, port) })
 		}
 	})
 }
 
 // forward serves one connection until either side ends it. Without a healthy target it closes it, as the real one does.
-func (b *loadBalancer) forward(ctx context.Context, client net.Conn, s schema.LoadBalancerService) {
+func (b *loadBalancer) forward(ctx context.Context, client net.Conn, port int) {
 	defer client.Close()
-	dial := b.nextBackend(s)
+	dial := b.nextBackend(port)
 	if dial == nil {
 		return
 	}

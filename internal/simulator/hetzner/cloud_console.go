@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/netip"
+	"net/url"
 	"slices"
 
 	"github.com/hetznercloud/hcloud-go/v2/hcloud/schema"
@@ -72,11 +73,7 @@ func (cl *Cloud) KeepPrimaryIPv4(m *world.Machine) {
 // AddVolume attaches a new volume to a server. The machine gets no disk for it.
 func (cl *Cloud) AddVolume(m *world.Machine, name string, gb int) (id int64) {
 	cl.atConsoleOf(m, func(c *cloudCall, v *cloudServer) {
-		id = cl.newID()
-		c.volumes = append(c.volumes, schema.Volume{
-			ID: id, Name: name, Server: new(v.Number), Status: "available", Location: v.location, Size: gb, Labels: map[string]string{},
-			LinuxDevice: fmt.Sprintf("/dev/disk/by-id/scsi-0HC_Volume_%d", id), Created: apiTime(c.now),
-		})
+		id = cl.submitResource(c, "volumes", schema.VolumeCreateRequest{Name: name, Size: gb, Server: &v.Number})
 	})
 	return id
 }
@@ -119,10 +116,13 @@ func (cl *Cloud) AddNetwork(token, name, zone string) (id int64) {
 
 // submitResource creates a resource and returns its ID.
 func (cl *Cloud) submitResource(c *cloudCall, plural string, request any) int64 {
-	kinds := cl.resourceKinds()
-	kind := kinds[slices.IndexFunc(kinds, func(k resourceKind) bool { return k.plural == plural })]
-	c.submit(cl.createResourceHandler(kind), request)
+	c.submit(cl.createResourceHandler(cl.resourceKind(plural)), request)
 	return c.resources[plural][len(c.resources[plural])-1].meta().ID
+}
+
+func (cl *Cloud) resourceKind(plural string) resourceKind {
+	kinds := cl.resourceKinds()
+	return kinds[slices.IndexFunc(kinds, func(k resourceKind) bool { return k.plural == plural })]
 }
 
 // AddVSwitchSubnet couples a vSwitch to a network in eu-central, with a range such as 10.0.2.0/24.
@@ -171,6 +171,44 @@ func (cl *Cloud) Targets(token string, balancerID int64) map[string]string {
 			if all[name] = "unknown"; len(b.services) > 0 {
 				all[name], _ = b.check(t, b.services[0])
 			}
+		}
+	})
+	return all
+}
+
+// Submit does what an API request does, such as "POST /volumes/7/actions/detach". The body may be nil.
+func (cl *Cloud) Submit(token, method, path string, body any) {
+	_, route, args := cl.findRoute(&http.Request{Method: method, URL: &url.URL{Path: "/v1" + path}})
+	cl.atConsole(token, func(c *cloudCall) {
+		c.args = args
+		c.submit(route.handle, body)
+	})
+}
+
+// LoadBalancers returns a project's load balancers.
+func (cl *Cloud) LoadBalancers(token string) []schema.LoadBalancer {
+	return viewAll[schema.LoadBalancer](cl, token, "load_balancers")
+}
+
+// Volumes returns a project's volumes.
+func (cl *Cloud) Volumes(token string) []schema.Volume {
+	return viewAll[schema.Volume](cl, token, "volumes")
+}
+
+// Networks returns a project's networks.
+func (cl *Cloud) Networks(token string) []schema.Network {
+	return viewAll[schema.Network](cl, token, "networks")
+}
+
+// viewAll copies the views through JSON, because they point into the state.
+func viewAll[T any](cl *Cloud, token, plural string) (all []T) {
+	cl.atConsole(token, func(c *cloudCall) {
+		var views []any
+		for _, res := range c.resources[plural] {
+			views = append(views, res.view(cl.projectServers(c)))
+		}
+		if err := json.Unmarshal(okResponse(views).encode(), &all); err != nil {
+			panic(err)
 		}
 	})
 	return all

@@ -42,7 +42,7 @@ func (cl *Cloud) getPricing(*cloudCall) response {
 		Currency:          "EUR",
 		VATRate:           "19.000000",
 		Image:             schema.PricingImage{PricePerGBMonth: priceFromCents(snapshotGBCents)},
-		LoadBalancerTypes: []schema.PricingLoadBalancerType{{ID: lb11.ID, Name: lb11.Name}},
+		LoadBalancerTypes: []schema.PricingLoadBalancerType{{ID: lb11.ID, Name: lb11.Name, Prices: cl.balancerType().Prices}},
 		PrimaryIPs:        []schema.PricingPrimaryIP{{Type: "ipv4"}},
 		FloatingIPs:       []schema.PricingFloatingIPType{{Type: "ipv4"}, {Type: "ipv6"}},
 		//lint:ignore SA1019 the API still sends it
@@ -59,7 +59,6 @@ func (cl *Cloud) getPricing(*cloudCall) response {
 		p.PrimaryIPs[0].Prices = append(p.PrimaryIPs[0].Prices, schema.PricingPrimaryIPTypePrice{
 			Location: l.Name, PriceHourly: priceFromCents(float64(ipv4Cents) / billedHours), PriceMonthly: priceFromCents(ipv4Cents),
 		})
-		p.LoadBalancerTypes[0].Prices = append(p.LoadBalancerTypes[0].Prices, schema.PricingLoadBalancerTypePrice(typePrice(l, balancerCents)))
 		for i, cents := range []float64{floatingIPCents, 100} {
 			price := schema.PricingFloatingIPTypePrice{Location: l.Name, PriceMonthly: priceFromCents(cents)}
 			p.FloatingIPs[i].Prices = append(p.FloatingIPs[i].Prices, price)

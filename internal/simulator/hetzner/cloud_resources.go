@@ -11,7 +11,7 @@ import (
 	"golang.org/x/crypto/ssh"
 )
 
-// resource is a project object other than a server: an SSH key, network, firewall, placement group or load balancer.
+// resource is a project object other than a server. See resourceKinds.
 type resource interface {
 	meta() *resourceMeta
 	// view returns the object as the API sends it. servers are all servers of the project.
@@ -24,6 +24,8 @@ type resourceMeta struct {
 	Name    string
 	Labels  map[string]string
 	Created time.Time
+
+	protected bool // against deletion
 }
 
 func (m *resourceMeta) meta() *resourceMeta { return m }
@@ -62,7 +64,8 @@ func (n *network) view(servers []*cloudServer) any {
 		Subnets []subnet `json:"subnets"`
 	}{schema.Network{
 		ID: n.ID, Name: n.Name, Labels: n.Labels, Created: n.Created,
-		IPRange: n.request.IPRange, Routes: append([]schema.NetworkRoute{}, n.request.Routes...), ExposeRoutesToVSwitch: n.request.ExposeRoutesToVSwitch,
+		Protection: schema.NetworkProtection{Delete: n.protected},
+		IPRange:    n.request.IPRange, Routes: append([]schema.NetworkRoute{}, n.request.Routes...), ExposeRoutesToVSwitch: n.request.ExposeRoutesToVSwitch,
 		Servers: serverIDs(servers, isAttached), LoadBalancers: n.project.balancerIDs(func(b *loadBalancer) bool { return b.network == n }),
 	}, n.Subnets}
 }
@@ -100,6 +103,8 @@ func (cl *Cloud) resourceKinds() []resourceKind {
 		{"firewalls", "firewall", newCloudFirewall},
 		{"placement_groups", "placement_group", newPlacementGroup},
 		{"load_balancers", "load_balancer", cl.newLoadBalancer},
+		{"volumes", "volume", cl.newVolume},
+		{"certificates", "certificate", newCertificate},
 	}
 }
 
@@ -172,8 +177,9 @@ func (cl *Cloud) createResourceHandler(kind resourceKind) func(*cloudCall) respo
 			return uniquenessError("name")
 		}
 		body := map[string]any{}
-		if isBalancer {
-			body["action"] = b.startAction(c, "create_load_balancer").view()
+		switch res.(type) {
+		case *loadBalancer, *volume, *certificate:
+			body["action"] = cl.startResourceAction(c, "create_"+kind.singular, kind.singular, res).view()
 		}
 		if f, isFirewall := res.(*cloudFirewall); isFirewall {
 			actions, errResp := cl.applyFirewall(c, f)
@@ -216,6 +222,12 @@ func (cl *Cloud) updateResourceHandler(kind resourceKind) func(*cloudCall) respo
 
 func (cl *Cloud) deleteResourceHandler(kind resourceKind) func(*cloudCall) response {
 	return cl.withResource(kind, func(c *cloudCall, res resource) response {
+		if res.meta().protected {
+			return cloudError(http.StatusLocked, "protected", kind.singular+" deletion is protected")
+		}
+		if v, isVolume := res.(*volume); isVolume && v.server != nil {
+			return unprocessable("service_error", "volume is still attached to a server")
+		}
 		if f, isFirewall := res.(*cloudFirewall); isFirewall && !cl.releaseFirewall(c, f) {
 			return cloudError(http.StatusUnprocessableEntity, "resource_in_use", "firewall is still in use")
 		}
@@ -234,7 +246,8 @@ func (cl *Cloud) deleteResourceHandler(kind resourceKind) func(*cloudCall) respo
 		}
 		c.resources[kind.plural] = slices.DeleteFunc(c.resources[kind.plural], func(o resource) bool { return o == res })
 		if b, isBalancer := res.(*loadBalancer); isBalancer { // hcloud-go expects an action
-			return okResponse(map[string]any{"action": b.startAction(c, "delete_load_balancer").view()})
+			a := cl.startResourceAction(c, "delete_load_balancer", kind.singular, b)
+			return okResponse(map[string]any{"action": a.view()})
 		}
 		return response{status: http.StatusNoContent}
 	})

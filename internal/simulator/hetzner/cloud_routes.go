@@ -19,6 +19,10 @@ func (cl *Cloud) allRoutes() []cloudRoute {
 			{"PUT", "/" + kind.plural + "/{id}", cl.updateResourceHandler(kind)},
 			{"DELETE", "/" + kind.plural + "/{id}", cl.deleteResourceHandler(kind)},
 		}...)
+		for name, handle := range cl.resourceActions(kind) {
+			path := "/" + kind.plural + "/{id}/actions/" + name
+			routes = append(routes, cloudRoute{"POST", path, cl.withResource(kind, handle)})
+		}
 	}
 
 	for plural, items := range map[string]func() []listItem{
@@ -30,8 +34,6 @@ func (cl *Cloud) allRoutes() []cloudRoute {
 	}
 
 	return append(routes,
-		cloudRoute{"GET", "/certificates", emptyListHandler("certificates")},
-		cloudRoute{"GET", "/certificates/{id}", notFoundHandler("certificate")},
 		cloudRoute{"POST", "/networks/{id}/actions/add_subnet", cl.addSubnet},
 		cloudRoute{"GET", "/networks/{id}/actions", cl.listNetworkActions},
 		cloudRoute{"GET", "/actions", cl.listActions},

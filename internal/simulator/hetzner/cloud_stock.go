@@ -22,7 +22,7 @@ type offer struct{ serverType, location string }
 
 // Limits are what a project may have. A zero field is no limit, and a negative one allows none.
 type Limits struct {
-	Servers, PrimaryIPs, DedicatedCores int
+	Servers, PrimaryIPs, DedicatedCores, LoadBalancers int
 }
 
 const (
