@@ -7,6 +7,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage/patches"
+	"github.com/talos-manager/talos-manager/internal/remote/chart"
 	"github.com/talos-manager/talos-manager/internal/remote/imagefactory"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
 )
@@ -17,6 +18,7 @@ type Manager struct {
 	Hooks
 	Drivers Drivers
 	Factory *imagefactory.Client
+	Charts  *chart.Client
 	Log     *slog.Logger
 	Now     func() time.Time
 	// Images holds the configured disk images that replace the image factory's, by architecture.

@@ -27,6 +27,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/manage/patches"
 	"github.com/talos-manager/talos-manager/internal/operation/etcd"
+	"github.com/talos-manager/talos-manager/internal/remote/chart"
 	"github.com/talos-manager/talos-manager/internal/remote/imagefactory"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
@@ -41,6 +42,7 @@ type Env struct {
 		Driver(ctx context.Context, accountID string) (provider.Driver, error)
 	}
 	Factory *imagefactory.Client
+	Charts  *chart.Client
 	// Renderer makes machine configs. The whole program shares one.
 	Renderer *patches.Renderer
 	Key      ssh.Signer // SSH key for the rescue systems that we boot

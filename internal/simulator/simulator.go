@@ -41,6 +41,9 @@ const (
 	factoryHost = "factory.sim:80"
 )
 
+// ChartsURL is the URL of the chart repository, for a client that uses Dial.
+const ChartsURL = "http://charts.sim"
+
 // Simulator is a running simulation of Hetzner. The caller must close it.
 type Simulator struct {
 	World      *world.World

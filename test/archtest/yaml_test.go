@@ -26,6 +26,7 @@ var directYAML = map[string]string{
 	"internal/cli/term/data.go":                 "reads its own JSON",
 	"internal/machineconfig/sops/encrypt.go":    "reads the secrets that the manager wrote",
 	"internal/operation/install/disk.go":        "reads a stored secrets bundle",
+	"internal/remote/chart/render.go":           "calls yamlnode first",
 	"internal/simulator/":                       "must not share our code",
 	"internal/operation/operationtest/":         "only for tests",
 }

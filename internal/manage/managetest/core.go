@@ -15,9 +15,11 @@ import (
 	"github.com/talos-manager/talos-manager/internal/image/installer"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/remote/chart"
 	"github.com/talos-manager/talos-manager/internal/remote/imagefactory"
 	"github.com/talos-manager/talos-manager/internal/remote/notify"
 	"github.com/talos-manager/talos-manager/internal/serve/app/core"
+	"github.com/talos-manager/talos-manager/internal/simulator"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -36,6 +38,7 @@ func CoreOptions(t testing.TB, s *store.Store, factoryURL string, c *http.Client
 	log := panics.NewMonitor(slog.New(slog.NewTextHandler(t.Output(), nil))).Log
 	return core.Options{Sender: &notify.Sender{Client: c}, Env: operation.Env{
 		Store: s, Factory: factory, Key: key, Log: log,
+		Charts:     chart.New(simulator.ChartsURL, c.Transport.(*http.Transport)),
 		ImageCache: imagecache.New(imagecache.Options{Dir: t.TempDir(), Client: c, Log: log}),
 		Installers: installer.New(installer.Options{
 			Dir: t.TempDir(), Transport: c.Transport, FactoryURL: factoryURL, OpenExtension: s.OpenExtension,

@@ -6,19 +6,15 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"net/netip"
 	"net/url"
-	"slices"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/publicnet"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
 const httpGateTimeout = 10 * time.Second
-
-// nonPublicPrefixes look public to package netip but lead to other networks: carrier-grade NAT, and IPv4 embedded in IPv6.
-var nonPublicPrefixes = []netip.Prefix{netip.MustParsePrefix("100.64.0.0/10"), netip.MustParsePrefix("64:ff9b::/96"), netip.MustParsePrefix("64:ff9b:1::/48"), netip.MustParsePrefix("2002::/16")}
 
 // checkHTTPGate reports whether the gate's URL answers with the wanted status. Anyone who can set gates could reach what the
 // manager reaches. So it keeps only the status and the time, follows no redirect, and avoids networks that only the manager can
@@ -57,42 +53,13 @@ func (c *Controller) checkHTTPGate(ctx context.Context, cluster fleet.Cluster, g
 	return response.StatusCode == g.Status, fmt.Sprintf("%d after %d ms", response.StatusCode, time.Since(start).Milliseconds()), nil
 }
 
-// dialPublic connects to a public address or to one of nodeAddrs. It resolves the name once and dials the checked address,
-// because the name may resolve differently a moment later.
+// dialPublic connects to a public address or to one of nodeAddrs.
 func (c *Controller) dialPublic(ctx context.Context, network, addr string, nodeAddrs []string) (net.Conn, error) {
-	host, port, err := net.SplitHostPort(addr)
-	if err != nil {
-		return nil, err
+	conn, err := publicnet.Dialer{Dial: c.ops.Dial, Allowed: nodeAddrs}.DialContext(ctx, network, addr)
+	if errors.Is(err, publicnet.ErrPrivate) {
+		host, _, _ := net.SplitHostPort(addr)
+		return nil, fleet.Errorf(fleet.Refused,
+			"%s is in a private network: a gate can only call public addresses and the cluster's nodes", host)
 	}
-	found := []netip.Addr{}
-	if ip, err := netip.ParseAddr(host); err == nil {
-		found = append(found, ip)
-	} else if found, err = net.DefaultResolver.LookupNetIP(ctx, "ip", host); err != nil {
-		return nil, err
-	}
-	err = fleet.Errorf(fleet.Refused, "%s is in a private network: a gate can only call public addresses and the cluster's nodes", host)
-	for _, ip := range found {
-		if ip = ip.Unmap(); !isPublic(ip) && !(ip.IsPrivate() && slices.Contains(nodeAddrs, ip.String())) {
-			continue
-		}
-		var conn net.Conn
-		if conn, err = c.ops.Dial(ctx, network, net.JoinHostPort(ip.String(), port)); err == nil {
-			return conn, nil
-		}
-	}
-	return nil, err
-}
-
-// isPublic reports whether an address leads to the same computer from everywhere. The manager's own addresses do not count,
-// because a firewall may protect them from others.
-func isPublic(ip netip.Addr) bool {
-	inside := func(p netip.Prefix) bool { return p.Contains(ip) }
-	if !ip.IsGlobalUnicast() || ip.IsPrivate() || ip.Zone() != "" || slices.ContainsFunc(nonPublicPrefixes, inside) {
-		return false
-	}
-	ours, err := net.InterfaceAddrs()
-	return err == nil && !slices.ContainsFunc(ours, func(a net.Addr) bool {
-		own, err := netip.ParsePrefix(a.String())
-		return err == nil && own.Addr().Unmap() == ip
-	})
+	return conn, err
 }

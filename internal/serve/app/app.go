@@ -29,6 +29,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/manage/audit"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/restoretest"
+	"github.com/talos-manager/talos-manager/internal/remote/chart"
 	"github.com/talos-manager/talos-manager/internal/remote/imagefactory"
 	"github.com/talos-manager/talos-manager/internal/remote/provider/robot"
 	"github.com/talos-manager/talos-manager/internal/serve/api"
@@ -192,6 +193,7 @@ func (a *App) buildCore(ctx context.Context, o Options, client *http.Client) err
 			Store: a.Store, Factory: factory, Key: a.RescueKey, Dial: o.Dial, Host: host, URL: s.URL, Log: o.Log,
 			SSHPort: s.RescueSSHPort, UserSSHPort: o.UserSSHPort, Pace: s.Pace,
 			Images: s.Images, ImageCache: a.Images, ViaManager: s.ImagesViaManager, Installers: a.newInstallers(o),
+			Charts: chart.New(s.ChartMirror, newTransport(o.Dial)),
 		},
 		Drivers: &driverCache{
 			store: a.Store, settings: s, http: client, pace: s.Pace,

@@ -84,6 +84,7 @@ var List = []Setting{
 	{"robot-url", "ROBOT_URL", "https://robot-ws.your-server.de", "base URL of the Robot webservice", false},
 	{"cloud-url", "HCLOUD_ENDPOINT", "https://api.hetzner.cloud/v1", "base URL of the Cloud API", false},
 	{"factory-url", "FACTORY_URL", "https://factory.talos.dev", "base URL of the Talos Image Factory", false},
+	{"chart-mirror", "CHART_MIRROR", "", "Helm chart repository that replaces those of the built-in add-ons", false},
 	{"sync-every", "SYNC_EVERY", "10m", "how often to sync servers from the accounts", false},
 	{"look-every", "LOOK_EVERY", "30s", "how often to check the nodes", false},
 	{"rescue-ssh-port", "RESCUE_SSH_PORT", "22", "SSH port of the rescue system; change it only for a simulator", false},
@@ -134,6 +135,7 @@ type Settings struct {
 	RobotURL         string
 	CloudURL         string
 	FactoryURL       string
+	ChartMirror      string
 	SyncInterval     time.Duration
 	CheckInterval    time.Duration
 	RescueSSHPort    int     // for rescue systems
@@ -237,7 +239,8 @@ func parseSettings(values map[string]string) (Settings, error) {
 		Images:           map[fleet.Architecture]string{fleet.AMD64: c.parseURL("talos-amd64-image-url"), fleet.ARM64: c.parseURL("talos-arm64-image-url")},
 		ImagesViaManager: c.parseEnum("image-via-manager", "yes", "no") == "yes", ImageCacheBytes: c.parseByteSize("image-cache-size", 500_000_000),
 		RobotURL: c.parseURL("robot-url"), CloudURL: c.parseURL("cloud-url"), FactoryURL: c.parseURL("factory-url"),
-		KMSListen: values["kms-listen"], KMSMaxCacheAge: c.parseDuration("kms-offline", 0),
+		ChartMirror: c.parseURL("chart-mirror"),
+		KMSListen:   values["kms-listen"], KMSMaxCacheAge: c.parseDuration("kms-offline", 0),
 		ACMEEmail: firstEmailAddress(values["acme-email"]), ACMEURL: c.parseURL("acme-url"), ACMEBinding: c.parseACMEBinding(),
 		DrainDelay: c.parseDuration("drain", 0), HistoryMaxAge: c.parseDuration("history-keep", 24*time.Hour), HistoryMaxCount: int(c.parseNumber("history-most", 1000, 1e9)),
 		NodeLogs: c.parseNodeLogs(), Mirror: c.parseMirror(), Mail: c.parseMail(), Audit: c.parseAudit(),

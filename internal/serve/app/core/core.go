@@ -59,7 +59,7 @@ func New(o Options) (*Core, error) {
 
 	c := &Core{Operations: r, Firewalls: firewalls.New(r)}
 	c.Manager = &manage.Manager{
-		Layers: patches.New(r.Renderer), Drivers: o.Drivers, Factory: r.Factory, Images: r.Images,
+		Layers: patches.New(r.Renderer), Drivers: o.Drivers, Factory: r.Factory, Images: r.Images, Charts: r.Charts,
 		Log: r.Log, Now: r.Now, ScratchDir: o.ScratchDir, QuickSecrets: o.QuickSecrets,
 	}
 	node.New(r, c.Firewalls)
@@ -84,6 +84,7 @@ func (o Options) check() error {
 		"Sender":         o.Sender == nil,
 		"Env.Store":      o.Env.Store == nil,
 		"Env.Factory":    o.Env.Factory == nil,
+		"Env.Charts":     o.Env.Charts == nil,
 		"Env.Key":        o.Env.Key == nil,
 		"Env.ImageCache": o.Env.ImageCache == nil,
 		"Env.Installers": o.Env.Installers == nil,

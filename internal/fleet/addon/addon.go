@@ -1,0 +1,106 @@
+// Package addon describes the built-in add-ons: their charts, and the values that fit them to a cluster.
+package addon
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+)
+
+// The Secret from which Hetzner's charts read the API token. All built-in add-ons use its namespace.
+const (
+	Namespace   = "kube-system"
+	TokenSecret = "hcloud"
+	TokenKey    = "token"
+)
+
+const hetznerCharts = "https://charts.hetzner.cloud"
+
+// Builtin is an add-on that the manager knows how to configure.
+type Builtin struct {
+	Name        string
+	Description string
+	Source      client.AddonSource // with the recommended version
+	HoldsToken  bool
+	IsCNI       bool // nodes are not Ready without it
+
+	values   func(version string, f Facts) table
+	fixedIn  string // older versions have knownBug
+	knownBug string
+}
+
+// Builtins returns the built-in add-ons in install order.
+func Builtins() []Builtin {
+	return []Builtin{{
+		Name:        client.AddonCilium,
+		Description: "Cilium: pod networking, in place of Flannel and kube-proxy",
+		Source:      source("https://helm.cilium.io", "cilium", "1.19.6"),
+		IsCNI:       true,
+		values:      ciliumValues,
+	}, {
+		Name:        client.AddonCloudController,
+		Description: "Hetzner cloud controller: load balancers for Services",
+		Source:      source(hetznerCharts, "hcloud-cloud-controller-manager", "1.35.0"),
+		HoldsToken:  true,
+		values:      cloudControllerValues,
+		fixedIn:     "1.30.1",
+		knownBug:    "can crash because the Cloud API no longer reports datacenters",
+	}, {
+		Name:        client.AddonCSI,
+		Description: "Hetzner CSI driver: volumes for PersistentVolumeClaims",
+		Source:      source(hetznerCharts, "hcloud-csi", "2.22.1"),
+		HoldsToken:  true,
+		values:      csiValues,
+		fixedIn:     "2.22.1",
+		knownBug:    "can create volumes in the wrong location",
+	}, {
+		Name:        client.AddonMetricsServer,
+		Description: "Resource metrics for kubectl top and pod autoscaling",
+		Source:      source("https://kubernetes-sigs.github.io/metrics-server", "metrics-server", "3.13.1"),
+		values:      metricsServerValues,
+	}}
+}
+
+func source(repository, chart, version string) client.AddonSource {
+	return client.AddonSource{Repository: repository, Chart: chart, Version: version, Namespace: Namespace}
+}
+
+// Lookup returns the built-in add-on with the given name. The zero Builtin has no values and no warnings.
+func Lookup(name string) (Builtin, bool) {
+	for _, b := range Builtins() {
+		if b.Name == name {
+			return b, true
+		}
+	}
+	return Builtin{}, false
+}
+
+// IsBuiltinRepository reports whether a built-in add-on comes from the repository.
+func IsBuiltinRepository(url string) bool {
+	return slices.ContainsFunc(Builtins(), func(b Builtin) bool { return b.Source.Repository == url })
+}
+
+// Recommended returns the version that this manager proposes, or "" if the given one is at least as new.
+func (b Builtin) Recommended(version string) string {
+	if isOlder(version, b.Source.Version) {
+		return b.Source.Version
+	}
+	return ""
+}
+
+// Warnings returns the known bugs of a chart version.
+func (b Builtin) Warnings(version string) []string {
+	if !isOlder(version, b.fixedIn) {
+		return nil
+	}
+	return []string{fmt.Sprintf("%s %s %s: upgrade to %s or later", b.Name, version, b.knownBug, b.fixedIn)}
+}
+
+// isOlder reports false if either version is invalid.
+func isOlder(version, than string) bool {
+	a, errA := fleet.ParseVersion(version)
+	b, errB := fleet.ParseVersion(than)
+	return errA == nil && errB == nil && a.Before(b)
+}
