@@ -31,6 +31,9 @@ func (s *Store) ResetCluster(ctx context.Context, c fleet.Cluster) error {
 		if _, err := t.ExecContext(ctx, `DELETE FROM manager_addresses WHERE cluster_id = $1`, c.ID); err != nil {
 			return err
 		}
+		if err := resetAddons(ctx, t, c.ID); err != nil {
+			return err
+		}
 		if err := s.markFinalBackup(ctx, t, c.ID); err != nil {
 			return err
 		}
