@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// CloudLinks identifies the load balancer and the network that a cluster uses. The manager creates and deletes neither.
+// CloudLinks identifies the load balancer and the network that a cluster uses.
 type CloudLinks struct {
 	Balancer CloudLink `json:"balancer,omitzero"`
 	Network  CloudLink `json:"network,omitzero"`
@@ -34,7 +34,7 @@ func (c *Cluster) CheckNewServer(role Role, accountID, location, zone string) er
 
 func (l CloudLink) checkReaches(title, accountID, location, zone string) error {
 	switch {
-	case l.ID == "":
+	case l.AccountID == "":
 	case l.AccountID != accountID:
 		return Errorf(Refused, "%s is in another account's project", title).WithHint("order the server with that account")
 	case l.Zone != zone:
