@@ -27,10 +27,14 @@ import (
 	"github.com/talos-manager/talos-manager/internal/cli/progress"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/remote/chart"
 )
 
 // Run runs one command and returns its exit code. If version is empty, the version from the build info is used.
 func Run(version string, args []string, in io.Reader, out, err io.Writer) int {
+	if len(args) == 1 && args[0] == chart.WorkerFlag {
+		return chart.RunWorker(in, out)
+	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	context.AfterFunc(ctx, stop) // a second Ctrl-C ends the program at once

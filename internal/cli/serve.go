@@ -103,6 +103,7 @@ func (p *program) serve(ctx context.Context, s app.Settings) error {
 	if err != nil {
 		return errors.Join(err, l.Close())
 	}
+	a.Operations.Charts.Isolate() // here, because only a binary that calls Run can be the worker
 	p.greet(ctx, a, managerURL(s, l))
 	return errors.Join(a.Run(ctx, l), a.Close())
 }

@@ -36,8 +36,9 @@ const (
 // Client fetches and renders charts.
 type Client struct {
 	mirror  string
-	trusted *http.Client // for the mirror and the built-in repositories
-	guarded *http.Client // for repositories that users name
+	trusted *http.Client  // for the mirror and the built-in repositories
+	guarded *http.Client  // for repositories that users name
+	workers chan struct{} // see Isolate
 }
 
 // New returns a client that connects through t, whose DialContext must be set. If mirror is not empty, it replaces

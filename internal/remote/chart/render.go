@@ -38,6 +38,9 @@ type Release struct {
 // Render returns a chart's objects in Helm's install order. As with helm template, objects may lack a namespace, and
 // templates cannot read the cluster, DNS or the environment.
 func (c *Client) Render(ctx context.Context, archive []byte, r Release) ([]map[string]any, error) {
+	if c.workers != nil {
+		return c.renderInWorker(ctx, workerRequest{archive, r})
+	}
 	return render(archive, r)
 }
 
