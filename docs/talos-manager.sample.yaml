@@ -207,6 +207,10 @@
 # Environment: FACTORY_URL.
 #factory-url: https://factory.talos.dev
 
+# Helm chart repository that replaces those of the built-in add-ons.
+# Environment: CHART_MIRROR.
+#chart-mirror: ""
+
 # How often to sync servers from the accounts.
 # Environment: SYNC_EVERY.
 #sync-every: 10m

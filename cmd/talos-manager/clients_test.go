@@ -68,7 +68,7 @@ func (cs *clientSuite) checkEnvFile(output string) {
 	cs.t.Helper()
 	for _, name := range []string{
 		"TALOS_MANAGER_URL", "TALOS_MANAGER_TOKEN", "TALOSCONFIG", "KUBECONFIG", "HCLOUD_ENDPOINT", "HCLOUD_TOKEN",
-		"ROBOT_URL", "HETZNER_WEBSERVICE_USER", "HETZNER_WEBSERVICE_PASSWORD", "FACTORY_URL",
+		"ROBOT_URL", "HETZNER_WEBSERVICE_USER", "HETZNER_WEBSERVICE_PASSWORD", "FACTORY_URL", "CHART_MIRROR",
 	} {
 		if cs.envValues[name] == "" {
 			cs.t.Errorf("env.sh lacks %s", name)

@@ -87,6 +87,7 @@ func (l *emulatedLab) startManager(c emulatedCase, factory string) {
 	l.must(err)
 	values := map[string]string{
 		"data-dir": l.TempDir(), "password": "secret", "host": "http://" + net.JoinHostPort(loopbackOfGuest, l.port), "factory-url": factory,
+		"chart-mirror": factory, // it has no charts
 	}
 
 	if c.plainImage {

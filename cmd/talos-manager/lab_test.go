@@ -73,6 +73,7 @@ func newLabAtPace(t *testing.T, pace float64, dedicated, cloud int) *lab {
 func (l *lab) managerEnv() []string {
 	return []string{
 		"HCLOUD_ENDPOINT=" + l.sim.ExposedCloudURL(), "ROBOT_URL=" + l.sim.ExposedRobotURL(), "FACTORY_URL=" + l.sim.ExposedFactoryURL(),
+		"CHART_MIRROR=" + l.sim.ExposedChartsURL(),
 		fmt.Sprintf("RESCUE_SSH_PORT=%d", l.sim.SSHPort()), fmt.Sprint("PACE=", l.pace),
 	}
 }

@@ -88,6 +88,7 @@ func newManagerOf(t *testing.T, api *kubetest.Server) *app.App {
 	t.Cleanup(sim.Close)
 	settings, err := app.Read(map[string]string{
 		"data-dir": storetest.DataDir(t), "password": password, "robot-url": sim.RobotURL(), "cloud-url": sim.CloudURL(), "factory-url": sim.FactoryURL(),
+		"chart-mirror": simulator.ChartsURL,
 	}, func(string) string { return "" }, "")
 	must(err)
 	a, err := app.New(t.Context(), settings, app.Options{Dial: sim.Dial, QuickSecrets: true})

@@ -95,6 +95,7 @@ func newMoveRig(t *testing.T, settings ...string) *moveRig {
 	t.Cleanup(nowhere.Close)
 	r.local = newManagerProcess(t, append([]string{
 		"DATA_DIR=" + r.dataDir, "HOST=", "HCLOUD_ENDPOINT=" + nowhere.URL, "ROBOT_URL=" + nowhere.URL, "FACTORY_URL=" + nowhere.URL,
+		"CHART_MIRROR=" + nowhere.URL,
 	}, settings...)...)
 
 	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: r.listen})

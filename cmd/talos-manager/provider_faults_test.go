@@ -201,7 +201,8 @@ func newFaultLab(t *testing.T, cases int) *faultLab {
 	}
 	// Periodic checks would add to the counted calls.
 	f.manager = newSimulatedManager(t, &lab{sim: sim, pace: pace}, "LOOK_EVERY=1h", "SYNC_EVERY=1h",
-		"ROBOT_URL="+counted(sim.Robot), "HCLOUD_ENDPOINT="+counted(sim.Cloud)+"/v1", "FACTORY_URL=http://127.0.0.1:1")
+		"ROBOT_URL="+counted(sim.Robot), "HCLOUD_ENDPOINT="+counted(sim.Cloud)+"/v1", "FACTORY_URL=http://127.0.0.1:1",
+		"CHART_MIRROR="+counted(sim.Charts))
 	f.manager.start()
 
 	return f

@@ -100,7 +100,8 @@ func setup(env *testscript.Env) error {
 	env.Values["app"] = a
 	env.Values["sim"] = sim
 	const nobody = "http://127.0.0.1:1" // a manager that a script starts calls no real service and needs no fixed port
-	env.Vars = append(env.Vars, "LISTEN=127.0.0.1:0", "ROBOT_URL="+nobody, "HCLOUD_ENDPOINT="+nobody, "FACTORY_URL="+nobody)
+	env.Vars = append(env.Vars, "LISTEN=127.0.0.1:0", "ROBOT_URL="+nobody, "HCLOUD_ENDPOINT="+nobody, "FACTORY_URL="+nobody,
+		"CHART_MIRROR="+nobody)
 
 	// With the race detector, the program would sleep a second before each exit.
 	env.Vars = append(env.Vars, "GORACE=atexit_sleep_ms=0", "HOME="+env.WorkDir, "XDG_CONFIG_HOME=", "TALOS_MANAGER_URL="+server.URL, "TALOS_MANAGER_TOKEN="+token,
@@ -121,6 +122,7 @@ func newTestApp(cleanup func(func()), sim *simulator.Simulator) (*app.App, error
 	settings, err := app.Read(map[string]string{
 		"data-dir": dir, "password": password, "host": "https://manager.example.com", "node-logs-listen": "127.0.0.1:0", "node-logs-from": "127.0.0.1", "mirror-listen": "127.0.0.1:0",
 		"cloud-url": sim.CloudURL(), "robot-url": sim.RobotURL(), "factory-url": sim.FactoryURL(), "pace": "50",
+		"chart-mirror": simulator.ChartsURL,
 	}, func(string) string { return "" }, "")
 	if err != nil {
 		return nil, err

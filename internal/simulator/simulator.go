@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/simulator/chartrepo"
 	"github.com/talos-manager/talos-manager/internal/simulator/factory"
 	"github.com/talos-manager/talos-manager/internal/simulator/hetzner"
 	"github.com/talos-manager/talos-manager/internal/simulator/kubeapi"
@@ -39,6 +40,7 @@ const (
 	robotHost   = "robot.sim:80"
 	cloudHost   = "cloud.sim:80"
 	factoryHost = "factory.sim:80"
+	chartsHost  = "charts.sim:80"
 )
 
 // ChartsURL is the URL of the chart repository, for a client that uses Dial.
@@ -50,6 +52,7 @@ type Simulator struct {
 	Robot      *hetzner.Robot
 	Cloud      *hetzner.Cloud
 	Factory    *factory.Factory
+	Charts     *chartrepo.Repository
 	Kubernetes *kubeapi.Kubernetes
 
 	options    Options
@@ -72,6 +75,7 @@ func New(o Options) (*Simulator, error) {
 	o.Outside = blackholeReserved(o.Outside)
 	s := &Simulator{World: world.New(o.World), options: o, addrRange: addrRange, clusters: talosnode.NewClusters()}
 	s.Factory = factory.New(s.World, factory.Options{})
+	s.Charts = chartrepo.New()
 	s.Kubernetes = kubeapi.New(s.World)
 	o.Cloud.Install = s.installCloudImage
 	o.Cloud.Addresses = s.cloudAddresses
@@ -96,7 +100,10 @@ func New(o Options) (*Simulator, error) {
 	}
 	s.World.BootKernel = func(m *world.Machine, boot world.BootInfo) world.System { return talosnode.New(m, boot, nodes) }
 
-	for host, handler := range map[string]http.Handler{robotHost: s.Robot, cloudHost: s.Cloud, factoryHost: s.Factory} {
+	services := map[string]http.Handler{
+		robotHost: s.Robot, cloudHost: s.Cloud, factoryHost: s.Factory, chartsHost: s.Charts,
+	}
+	for host, handler := range services {
 		if err := s.serve(host, handler); err != nil {
 			s.Close()
 			return nil, err
@@ -154,6 +161,9 @@ func (s *Simulator) FactoryURL() string { return "http://factory.sim" }
 func (s *Simulator) ExposedRobotURL() string   { return s.exposedURL(robotHost, "") }
 func (s *Simulator) ExposedCloudURL() string   { return s.exposedURL(cloudHost, "/v1") }
 func (s *Simulator) ExposedFactoryURL() string { return s.exposedURL(factoryHost, "") }
+
+// ExposedChartsURL is like ExposedFactoryURL, for the chart repository.
+func (s *Simulator) ExposedChartsURL() string { return s.exposedURL(chartsHost, "") }
 
 // SSHPort returns the port on which an exposed world serves its machines' SSH.
 func (s *Simulator) SSHPort() int {

@@ -27,6 +27,7 @@ func (r *runner) writeEnv() error {
 		}
 		set("ROBOT_URL", r.sim.ExposedRobotURL())
 		set("FACTORY_URL", r.sim.ExposedFactoryURL())
+		set("CHART_MIRROR", r.sim.ExposedChartsURL())
 		set("HETZNER_WEBSERVICE_USER", r.inventory.logins[0].User)
 		set("HETZNER_WEBSERVICE_PASSWORD", r.inventory.logins[0].Password)
 	} else {

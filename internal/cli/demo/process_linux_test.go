@@ -40,6 +40,7 @@ func serveOnSimulator(b *testing.B, binary string, o Options, sim *simulator.Sim
 	run := exec.Command(binary, "serve")
 	run.Env = append(os.Environ(), "LISTEN="+listen, "HOST="+s.url, "DATA_DIR="+filepath.Join(o.Dir, "data"), "BASIC_AUTH_PASSWORD="+s.password,
 		"ROBOT_URL="+sim.ExposedRobotURL(), "HCLOUD_ENDPOINT="+sim.ExposedCloudURL(), "FACTORY_URL="+sim.ExposedFactoryURL(),
+		"CHART_MIRROR="+sim.ExposedChartsURL(),
 		fmt.Sprintf("RESCUE_SSH_PORT=%d", sim.SSHPort()), fmt.Sprintf("PACE=%g", o.Speed))
 	err := run.Start()
 	if err != nil {

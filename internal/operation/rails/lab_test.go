@@ -40,6 +40,7 @@ func newLab(t *testing.T, from string) *lab {
 			"AR_ENCRYPTION_PRIMARY_KEY": "7zxk4xgKNfiZO8xkSObMazgB3PoK1WuR", "AR_ENCRYPTION_KEY_DERIVATION_SALT": "AjnaUWJCxSruDuOsCIvy8vu1MLKJfeFB",
 			"DATA_DIR": storetest.DataDir(t), "BASIC_AUTH_PASSWORD": "correct horse", "PACE": "100",
 			"ROBOT_URL": "http://robot.sim", "HCLOUD_ENDPOINT": "http://cloud.sim/v1", "FACTORY_URL": "http://factory.sim",
+			"CHART_MIRROR": "http://charts.sim",
 		},
 		options: app.Options{Dial: noNetwork},
 	}

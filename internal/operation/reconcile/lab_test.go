@@ -85,6 +85,7 @@ func newLab(t *testing.T) *lab {
 	settings, err := app.Read(map[string]string{
 		"data-dir": storetest.DataDir(t), "password": "x", "host": "http://manager.sim", "pace": "120",
 		"robot-url": sim.RobotURL(), "cloud-url": sim.CloudURL(), "factory-url": sim.FactoryURL(),
+		"chart-mirror": simulator.ChartsURL,
 	}, func(string) string { return "" }, "")
 	if err != nil {
 		t.Fatal(err)

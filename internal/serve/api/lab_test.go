@@ -17,6 +17,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/serve/app"
 	"github.com/talos-manager/talos-manager/internal/serve/httpd"
+	"github.com/talos-manager/talos-manager/internal/simulator/chartrepo"
 	"github.com/talos-manager/talos-manager/internal/simulator/factory"
 	"github.com/talos-manager/talos-manager/internal/simulator/hetzner"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
@@ -71,6 +72,7 @@ func newLab(t *testing.T) *lab {
 	settings, err := app.Read(map[string]string{
 		"data-dir": storetest.DataDir(t), "password": password, "host": "https://manager.example.com", "node-logs-listen": "127.0.0.1:0", "node-logs-from": "127.0.0.1", "mirror-listen": "127.0.0.1:0",
 		"cloud-url": cloud.URL + "/v1", "robot-url": robot.URL, "factory-url": images.URL, "pace": "1000",
+		"chart-mirror": l.serve(chartrepo.New()).URL,
 	}, func(string) string { return "" }, "")
 	if err != nil {
 		t.Fatal(err)

@@ -12,7 +12,10 @@ import (
 func nowhere(t *testing.T, dir string) Settings {
 	t.Helper()
 	const unreachableURL = "http://127.0.0.1:1"
-	s, err := Read(map[string]string{"data-dir": dir, "password": "x", "robot-url": unreachableURL, "cloud-url": unreachableURL, "factory-url": unreachableURL}, func(string) string { return "" }, "")
+	s, err := Read(map[string]string{
+		"data-dir": dir, "password": "x", "robot-url": unreachableURL, "cloud-url": unreachableURL,
+		"factory-url": unreachableURL, "chart-mirror": unreachableURL,
+	}, func(string) string { return "" }, "")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -187,7 +187,7 @@ func openReleased(t *testing.T, dir string) *App {
 	nowhere := "http://127.0.0.1:1"
 	settings, err := Read(map[string]string{
 		"data-dir": released(t, dir), "password": "x", "host": "http://127.0.0.1:18080", "robot-url": nowhere, "cloud-url": nowhere, "factory-url": nowhere,
-		"audit-webhook": nowhere,
+		"audit-webhook": nowhere, "chart-mirror": nowhere,
 	}, func(string) string { return "" }, "")
 	if err != nil {
 		t.Fatal(err)

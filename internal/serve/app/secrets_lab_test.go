@@ -66,6 +66,7 @@ func newLab(t *testing.T, env map[string]string) *lab {
 	settings, err := app.Read(map[string]string{
 		"data-dir": l.dir, "password": password, "host": l.url, "pace": "60", "look-every": "2s",
 		"cloud-url": sim.CloudURL(), "robot-url": sim.RobotURL(), "factory-url": sim.FactoryURL(),
+		"chart-mirror": simulator.ChartsURL,
 	}, func(name string) string { return env[name] }, "")
 	l.must(err)
 	l.app, err = app.New(t.Context(), settings, app.Options{

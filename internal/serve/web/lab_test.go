@@ -70,6 +70,7 @@ func newLabWithLog(t testing.TB, log *slog.Logger) *lab {
 		"data-dir": dir, "password": password, "host": "https://manager.example.com", "node-logs-listen": "127.0.0.1:0", "node-logs-from": "127.0.0.1",
 		"mirror-listen": "127.0.0.1:0",
 		"pace":          "60", "robot-url": sim.RobotURL(), "cloud-url": sim.CloudURL(), "factory-url": sim.FactoryURL(),
+		"chart-mirror": simulator.ChartsURL,
 	}, func(string) string { return "" }, "")
 	if err != nil {
 		t.Fatal(err)

@@ -15,6 +15,7 @@ import (
 // cluster is one Kubernetes cluster: its state, its API servers and its running kubelets.
 type cluster struct {
 	warmingUp       atomic.Bool  // see SetWarmingUp
+	crashing        sync.Map     // see SetCrashing
 	cloudController *atomic.Bool // see SetCloudController
 
 	*store

@@ -96,6 +96,8 @@ func (kl *kubelet) syncPods() {
 			kl.podServers.stop(p.UID)
 			kl.remove(pods, p.Namespace, p.Name)
 		case isPodFinished(p), lacksPodNetwork(node) && !p.Spec.HostNetwork:
+		case kl.crashingContainer(p) != "":
+			kl.reportCrashLoop(p)
 		case isPodReady(p):
 			kl.podServers.start(p, p.Status.PodIP)
 		case kl.isStillStarting(p):

@@ -59,6 +59,15 @@ var (
 	clusterRoles        = &resource{version: rbacv1.SchemeGroupVersion, plural: "clusterroles", kind: "ClusterRole", newObject: func() object { return &rbacv1.ClusterRole{} }}
 	roleBindings        = &resource{version: rbacv1.SchemeGroupVersion, plural: "rolebindings", kind: "RoleBinding", namespaced: true, newObject: func() object { return &rbacv1.RoleBinding{} }}
 	roles               = &resource{version: rbacv1.SchemeGroupVersion, plural: "roles", kind: "Role", namespaced: true, newObject: func() object { return &rbacv1.Role{} }}
+
+	storageClasses = &resource{
+		version: storagev1.SchemeGroupVersion, plural: "storageclasses", kind: "StorageClass", shortNames: []string{"sc"},
+		newObject: func() object { return &storagev1.StorageClass{} },
+	}
+	csiDrivers = &resource{
+		version: storagev1.SchemeGroupVersion, plural: "csidrivers", kind: "CSIDriver",
+		newObject: func() object { return &storagev1.CSIDriver{} },
+	}
 )
 
 // resources lists every resource, in discovery order.
@@ -69,6 +78,7 @@ var resources = []*resource{
 	{version: batchv1.SchemeGroupVersion, plural: "jobs", kind: "Job", namespaced: true, inCategoryAll: true, subresources: "status", hasGeneration: true, newObject: func() object { return &batchv1.Job{} }},
 	csrs, leases, endpointSlices, budgets, attachments,
 	clusterRoleBindings, clusterRoles, roleBindings, roles,
+	storageClasses, csiDrivers, apiServices, nodeMetrics,
 }
 
 // findResource returns a resource, or nil if the API does not have it.

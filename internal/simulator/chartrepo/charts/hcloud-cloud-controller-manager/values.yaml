@@ -1,0 +1,4 @@
+replicaCount: 1
+args: {cloud-provider: hcloud}
+env: {}
+robot: {enabled: false}
