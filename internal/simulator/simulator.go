@@ -81,6 +81,7 @@ func New(o Options) (*Simulator, error) {
 	o.Cloud.Addresses = s.cloudAddresses
 	s.Robot = hetzner.NewRobot(s.World, o.Robot)
 	s.Cloud = hetzner.NewCloud(s.World, o.Cloud)
+	s.Kubernetes.Cloud = s.Cloud.Call
 	o.Rescue.DialExternal = o.Outside
 	nodes := talosnode.Env{
 		Clusters: s.clusters, Kubernetes: s.Kubernetes, Outside: o.Outside,

@@ -67,6 +67,7 @@ func balancerAction[T any](cl *Cloud, command string, check func(*loadBalancer, 
 			return notFound("load balancer")
 		case !ok:
 			return errResp
+		case c.caller == Console: // as if it had waited for the last action
 		case b.lastAction != nil && b.lastAction.finished.IsZero() && !cl.cloudFaults.QueuesActions:
 			return cloudError(http.StatusLocked, "locked", "cannot perform operation because load balancer is locked")
 		}

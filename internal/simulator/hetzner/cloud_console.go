@@ -178,11 +178,32 @@ func (cl *Cloud) Targets(token string, balancerID int64) map[string]string {
 
 // Submit does what an API request does, such as "POST /volumes/7/actions/detach". The body may be nil.
 func (cl *Cloud) Submit(token, method, path string, body any) {
-	_, route, args := cl.findRoute(&http.Request{Method: method, URL: &url.URL{Path: "/v1" + path}})
+	if err := cl.Call(token, method, path, body, nil); err != nil {
+		panic(err)
+	}
+}
+
+// Call is like Submit, but returns a refusal, and decodes the response into out unless that is nil.
+func (cl *Cloud) Call(token, method, path string, body, out any) error {
+	u, err := url.Parse("/v1" + path)
+	if err != nil {
+		return err
+	}
+	_, route, args := cl.findRoute(&http.Request{Method: method, URL: u})
 	cl.atConsole(token, func(c *cloudCall) {
-		c.args = args
-		c.submit(route.handle, body)
+		if c.project == nil || c.Token != token && method != http.MethodGet {
+			err = fmt.Errorf("%s %s: unauthorized", method, path)
+			return
+		}
+		c.args, c.query = args, u.Query()
+		c.body, _ = json.Marshal(body) // the library's types
+		if resp := route.handle(c); resp.status >= http.StatusBadRequest {
+			err = fmt.Errorf("%s %s: %s", method, path, resp.encode())
+		} else if out != nil {
+			err = json.Unmarshal(resp.encode(), out)
+		}
 	})
+	return err
 }
 
 // LoadBalancers returns a project's load balancers.

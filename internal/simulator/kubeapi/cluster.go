@@ -8,6 +8,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
@@ -17,6 +18,9 @@ type cluster struct {
 	warmingUp       atomic.Bool  // see SetWarmingUp
 	crashing        sync.Map     // see SetCrashing
 	cloudController *atomic.Bool // see SetCloudController
+
+	cloud         CloudAPI
+	balancerSyncs map[types.UID]balancerSync // by Service; guarded by leaderLock
 
 	*store
 	name           string
@@ -37,7 +41,7 @@ type cluster struct {
 func newCluster(w *world.World, name string) *cluster {
 	c := &cluster{
 		name: name, world: w, wakeup: make(chan struct{}, 1), leaderLock: make(chan struct{}, 1),
-		kubelets: map[string]*kubelet{}, missedHeartbeats: map[string]int{},
+		kubelets: map[string]*kubelet{}, missedHeartbeats: map[string]int{}, balancerSyncs: map[types.UID]balancerSync{},
 	}
 	c.store = newStore(c.onStoreChange)
 	return c

@@ -50,6 +50,11 @@ func (c *cluster) reconcileOnce(ticked bool) {
 	if ticked && c.cloudController.Load() {
 		c.syncCloudNodes()
 	}
+	c.allocateNodePorts()
+	if ticked {
+		c.syncLoadBalancers()
+		c.syncCloudVolumes()
+	}
 	c.reconcileNodes(ticked)
 	c.evictTainted()
 	c.collectGarbage(ticked)

@@ -28,6 +28,9 @@ import (
 
 // Kubernetes holds the clusters of one world. It implements world.Kubernetes.
 type Kubernetes struct {
+	// Cloud serves the pods of Hetzner's cloud controller and CSI driver. Set it before the first cluster starts.
+	Cloud CloudAPI
+
 	world *world.World
 
 	mu       sync.Mutex
@@ -50,7 +53,7 @@ func (k *Kubernetes) getOrCreateCluster(name string) *cluster {
 	c := k.clusters[name]
 	if c == nil {
 		c = newCluster(k.world, name)
-		c.cloudController = &k.cloudController
+		c.cloud, c.cloudController = k.Cloud, &k.cloudController
 		k.clusters[name] = c
 	}
 	return c

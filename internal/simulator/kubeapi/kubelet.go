@@ -105,12 +105,14 @@ func (kl *kubelet) registerAndRun(ctx context.Context, epoch int) {
 	if !kl.world.Sleep(ctx, kl.randomDuration(time.Second, 10*time.Second)) {
 		return
 	}
-	interval := kl.leaseInterval()
+	interval, ports := kl.leaseInterval(), nodePorts{}
+	defer ports.serve(kl, nil)
 	for ctx.Err() == nil && kl.currentEpoch() == epoch {
 		kl.reportReady()
 		if kl.canReachAPI() {
 			kl.renewLease()
 			kl.syncPods()
+			ports.serve(kl, kl.servicesByNodePort())
 		}
 		kl.waitForWork(ctx, interval)
 	}

@@ -1,6 +1,7 @@
 package kubeapi
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -34,6 +35,8 @@ var printers = map[*resource]printer{
 	budgets:     {"Name,Min Available,Max Unavailable,Allowed Disruptions,Age", budgetRow},
 	csrs:        {"Name,Age,SignerName,Requestor,RequestedDuration,Condition", csrRow},
 	events:      {"Last Seen,Type,Reason,Object,Message", eventRow},
+	services:    {"Name,Type,Cluster-IP,External-IP,Port(s),Age", serviceRow},
+	claims:      {"Name,Status,Volume,Capacity,StorageClass,Age", claimRow},
 }
 
 func (q *request) buildTable(page []*storedObject, meta metav1.ListMeta) *metav1.Table {
@@ -208,4 +211,35 @@ func csrRow(o object) []any {
 func eventRow(o object) []any {
 	e := o.(*corev1.Event)
 	return []any{formatAge(e.LastTimestamp), e.Type, e.Reason, strings.ToLower(e.InvolvedObject.Kind) + "/" + e.InvolvedObject.Name, e.Message}
+}
+
+func serviceRow(o object) []any {
+	s := o.(*corev1.Service)
+	var external, ports []string
+	for _, ingress := range s.Status.LoadBalancer.Ingress {
+		external = append(external, ingress.IP)
+	}
+	if len(external) == 0 && s.Spec.Type == corev1.ServiceTypeLoadBalancer {
+		external = []string{"<pending>"}
+	}
+	for _, p := range s.Spec.Ports {
+		numbers := strings.TrimSuffix(fmt.Sprintf("%d:%d", p.Port, p.NodePort), ":0")
+		ports = append(ports, numbers+"/"+string(cmp.Or(p.Protocol, corev1.ProtocolTCP)))
+	}
+	return []any{
+		s.Name, string(cmp.Or(s.Spec.Type, corev1.ServiceTypeClusterIP)), orNone(s.Spec.ClusterIP),
+		orNone(strings.Join(external, ",")), orNone(strings.Join(ports, ",")), formatAge(s.CreationTimestamp),
+	}
+}
+
+func claimRow(o object) []any {
+	c := o.(*corev1.PersistentVolumeClaim)
+	capacity := ""
+	if c.Spec.VolumeName != "" {
+		capacity = c.Status.Capacity.Storage().String()
+	}
+	return []any{
+		c.Name, string(cmp.Or(c.Status.Phase, corev1.ClaimPending)), c.Spec.VolumeName, capacity,
+		*cmp.Or(c.Spec.StorageClassName, new("")), formatAge(c.CreationTimestamp),
+	}
 }

@@ -28,6 +28,16 @@ func (q *request) validate(obj object) error {
 	return nil
 }
 
+// validateProviderID allows setting a node's provider ID only once.
+func validateProviderID(obj, old object) error {
+	was, isNode := old.(*corev1.Node)
+	if !isNode || was.Spec.ProviderID == "" || was.Spec.ProviderID == obj.(*corev1.Node).Spec.ProviderID {
+		return nil
+	}
+	err := field.Forbidden(field.NewPath("spec", "providerID"), "it can be set only once")
+	return apierrors.NewInvalid(schema.GroupKind{Kind: nodes.kind}, was.Name, field.ErrorList{err})
+}
+
 func nameValidator(res *resource) validation.ValidateNameFunc {
 	switch {
 	case res == namespaces:

@@ -183,7 +183,9 @@ func (c *cluster) schedulePods() {
 				load[other.Spec.NodeName]++
 			}
 		}
-		fitting := slices.DeleteFunc(listTyped[*corev1.Node](c, nodes, ""), func(n *corev1.Node) bool { return !isNodeReady(n) || !podFitsNode(p, n) })
+		fitting := slices.DeleteFunc(listTyped[*corev1.Node](c, nodes, ""), func(n *corev1.Node) bool {
+			return !isNodeReady(n) || !podFitsNode(p, n) || !c.canMountCloudVolumes(p, n)
+		})
 		if len(fitting) == 0 {
 			continue
 		}

@@ -126,6 +126,9 @@ func (s *apiServer) updateObject(q *request, mutate func(old object) (object, er
 		}
 		q.resetProtectedFields(obj, old)
 		keepImmutableFields(obj, old)
+		if err := validateProviderID(obj, old); err != nil {
+			return err
+		}
 		if err := q.trackFields(obj, old); err != nil {
 			return err
 		}
@@ -287,7 +290,7 @@ func (c *cluster) purgeNamespace(namespace string) {
 		}
 		all, _ := c.listStored(res, namespace)
 		for _, e := range all {
-			c.remove(res, namespace, e.object.GetName())
+			c.deleteGracefully(res, e.object, new(int64(0)))
 		}
 	}
 }

@@ -65,6 +65,7 @@ type Kubelet struct {
 	IssuerCA       []byte            // PEM CA of its client certificate; nil: every API server accepts it
 	TrustedCAs     []byte            // PEM CAs of the API servers it trusts; nil: all
 	Addresses      []netip.Addr      // internal addresses
+	HostAddresses  []netip.Addr      // of its machine; node ports listen on the first
 	Labels         map[string]string // from the machine config; Talos adds them seconds later
 	Taints         map[string]string // key -> "value:Effect"
 	Annotations    map[string]string

@@ -182,6 +182,9 @@ func (l *listener) openRealSocket() error {
 		if ap.Port() == 22 && l.net.unprivileged {
 			ap = netip.AddrPortFrom(ap.Addr(), 2222)
 		}
+		if ap.Port() < 1024 && l.net.unprivileged {
+			return nil // such as a load balancer's port 80, which is then reachable only inside the world
+		}
 		bindAddr = ap.String()
 	}
 

@@ -1,0 +1,81 @@
+package kubeapi
+
+import (
+	"io"
+	"net/http"
+	"net/netip"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+)
+
+const firstNodePort = 30000
+
+// allocateNodePorts completes Services of type LoadBalancer. The real API server does so within the request.
+func (c *cluster) allocateNodePorts() {
+	lacksNodePort := func(p corev1.ServicePort) bool { return p.NodePort == 0 }
+	for _, s := range listTyped[*corev1.Service](c, services, "") {
+		if s.Spec.Type != corev1.ServiceTypeLoadBalancer || !slices.ContainsFunc(s.Spec.Ports, lacksNodePort) {
+			continue
+		}
+		taken := c.servicesByNodePort()
+		updateTyped(c, services, s, func(s *corev1.Service) {
+			for port := int32(firstNodePort); slices.ContainsFunc(s.Spec.Ports, lacksNodePort); port++ {
+				if taken[port] == nil {
+					s.Spec.Ports[slices.IndexFunc(s.Spec.Ports, lacksNodePort)].NodePort = port
+				}
+			}
+		})
+	}
+}
+
+func (c *cluster) servicesByNodePort() map[int32]*corev1.Service {
+	all := map[int32]*corev1.Service{}
+	for _, s := range listTyped[*corev1.Service](c, services, "") {
+		for _, p := range s.Spec.Ports {
+			if p.NodePort != 0 {
+				all[p.NodePort] = s
+			}
+		}
+	}
+	return all
+}
+
+// nodePorts stands in for a node's kube-proxy. Only the kubelet's loop uses it.
+type nodePorts map[int32]*http.Server
+
+// serve listens on exactly the wanted ports.
+func (open nodePorts) serve(kl *kubelet, wanted map[int32]*corev1.Service) {
+	for port, server := range open {
+		if wanted[port] == nil {
+			server.Close()
+			delete(open, port)
+		}
+	}
+	for port := range wanted {
+		if open[port] != nil || len(kl.conf.HostAddresses) == 0 {
+			continue
+		}
+		l, err := kl.world.Net.Listen(netip.AddrPortFrom(kl.conf.HostAddresses[0], uint16(port)).String())
+		if err != nil {
+			continue // the previous kubelet still has it
+		}
+		open[port] = &http.Server{Handler: kl.nodePortHandler(port)}
+		go open[port].Serve(l) //nolint:errcheck // ends with Close
+	}
+}
+
+// nodePortHandler responds with the name of a ready pod of the port's Service, as that pod would.
+func (c *cluster) nodePortHandler(port int32) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) {
+		if s := c.servicesByNodePort()[port]; s != nil && len(s.Spec.Selector) > 0 {
+			for _, e := range c.buildEndpointSlice(s).Endpoints {
+				if *e.Conditions.Ready {
+					io.WriteString(w, e.TargetRef.Name)
+					return
+				}
+			}
+		}
+		panic(http.ErrAbortHandler) // kube-proxy rejects the connection
+	}
+}
