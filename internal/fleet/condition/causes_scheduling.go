@@ -27,7 +27,8 @@ func (d *diagnosis) describeUninitialized(c *Cause, first fleet.Fault, nodes []s
 	if c.Code == Degraded {
 		c.Impact = impactNoPods
 	}
-	c.Meaning = "The taint " + fleet.UninitializedTaint + " blocks scheduling. Install a cloud controller, or check its logs."
+	c.Meaning = "The taint " + fleet.UninitializedTaint + " blocks scheduling. " +
+		"Install a cloud controller, or check its logs and its API token."
 	c.Remedies = []Remedy{newRemedy("Find its pod", "", fleet.ExternalCommand("kubectl get pods -n kube-system"))}
 
 	servers := lists.Map(c.ServerIDs, func(id string) fleet.Server { return d.Servers[id] })

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -46,6 +47,10 @@ func TestAClusterWithItsOwnCNIIsInstalledAndRecovered(t *testing.T) {
 
 		installCilium(t, l)
 		wantOnlyCause(t, l, condition.KindUninitialized, "cloud controller")
+		report, err := l.Reconciler.Checkup(t.Context(), l.ClusterRecord(t))
+		if faults := fmt.Sprint(report.Faults()); err != nil || !strings.Contains(faults, "token and Cloud network") {
+			t.Errorf("the faults do not name the usual causes: %s, %v", faults, err)
+		}
 		recoverOnNewCluster(t, l, "control-plane-1", "control-plane-2")
 	})
 }

@@ -64,9 +64,10 @@ type KubeNode struct {
 	ServerID            string // the server with this hostname; "" if there is none
 	Labels              map[string]string
 
-	addresses       []string
-	acceptsPods     bool
-	isUninitialized bool // it waits for a cloud controller
+	addresses          []string
+	acceptsPods        bool
+	isUninitialized    bool // it waits for a cloud controller
+	hasWrongProviderID bool
 }
 
 const inspectTimeout = 10 * time.Second // for the whole cluster; a user is waiting
@@ -178,7 +179,7 @@ func newKubeNode(n kube.Node, servers []fleet.Server) KubeNode {
 	out.acceptsPods, out.isUninitialized = n.AcceptsPods(), n.HasTaint(fleet.UninitializedTaint)
 	for _, s := range servers {
 		if s.Hostname() == n.Name {
-			out.ServerID = s.ID
+			out.ServerID, out.hasWrongProviderID = s.ID, n.HasWrongProviderID(s)
 		}
 	}
 	return out

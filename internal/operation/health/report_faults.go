@@ -210,6 +210,11 @@ func (r ClusterReport) Notes() (all []string) {
 		}
 	}
 	for _, n := range r.Kubernetes.Nodes {
+		if n.hasWrongProviderID {
+			all = append(all, fmt.Sprintf("%s has the provider ID of another server, which breaks load balancers (%s, then %s)",
+				n.Name, fleet.ExternalCommand("kubectl delete node %s", n.Name),
+				fleet.Command("server reboot", n.ServerID, "--pods=stop")))
+		}
 		if n.Cordoned && n.CordonedByOperation != "" {
 			all = append(all, fmt.Sprintf("%s is cordoned by an operation (%s)", n.Name, fleet.Command("operation show", n.CordonedByOperation)))
 		} else if n.Cordoned {

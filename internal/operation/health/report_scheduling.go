@@ -22,7 +22,8 @@ func (r ClusterReport) uninitializedFaults() (all []fleet.Fault) {
 			all = append(all, fleet.Fault{
 				ServerID: n.ServerID, Node: n.Name, Check: fleet.FaultTaint, Urgent: isUrgent,
 				Reason: "no cloud controller has removed its taint " + fleet.UninitializedTaint,
-				Hint:   fleet.Advicef("install one, or check its pod: %s", fleet.ExternalCommand("kubectl get pods -n kube-system")),
+				Hint: fleet.Advicef("install one, or check its token and Cloud network: %s",
+					fleet.ExternalCommand("kubectl get pods -n kube-system")),
 			})
 		}
 	}

@@ -42,7 +42,7 @@ func (o *Operations) applyNodeRules(ctx context.Context, run *workflow.Run, s fl
 	if err != nil {
 		return err
 	}
-	n, err := k.Node(ctx, s.Hostname())
+	n, err := o.identifyNode(ctx, k, s)
 	if err != nil {
 		return err
 	}
@@ -61,6 +61,18 @@ func (o *Operations) applyNodeRules(ctx context.Context, run *workflow.Run, s fl
 		run.Log(ctx, "set labels and taints: %s", formatLabelsAndTaints(labels, taints))
 	}
 	return nil
+}
+
+// identifyNode sets the provider ID and labels of the server's node. It returns the result, which rules may match.
+func (o *Operations) identifyNode(ctx context.Context, k *kube.Cluster, s fleet.Server) (kube.Node, error) {
+	n, err := k.Node(ctx, s.Hostname())
+	if err != nil {
+		return n, err
+	}
+	if err := o.SetProviderIDs(ctx, k, s.Assignment.ClusterID, n); err != nil {
+		return n, err
+	}
+	return k.Node(ctx, n.Name)
 }
 
 // configLabelsDelay is how long Talos may take to label a new node. If Kubernetes refuses one label, it sets none.

@@ -82,6 +82,8 @@ type downtimeState struct {
 	NewBootID       string `json:"after,omitempty"`
 	CordonedByOther bool   `json:"foreign,omitempty"` // it was already cordoned
 	KeepCordon      bool   `json:"leaves,omitempty"`  // our cordon is, or is about to become, permanent
+
+	Traffic trafficState `json:"traffic,omitzero"`
 }
 
 const downtimeKey = workflow.Key[downtimeState](operation.ShutdownKey)
@@ -118,6 +120,9 @@ func (o *Operations) acquireLocks(ctx context.Context, run *workflow.Run, req op
 		if err := o.LockPodMoves(ctx, run, req); err != nil {
 			return err
 		}
+	}
+	if err := o.divertTrafficWithoutDrain(ctx, run, req); err != nil {
+		return err
 	}
 	balancer.Leave(ctx, o.Runner, run, req.Server)
 	return nil
@@ -252,8 +257,12 @@ func (o *Operations) waitForReadyAfterBoot(ctx context.Context, run *workflow.Ru
 		}
 		return why, err
 	})
-	if err != nil || awaitsCNI || req.Server.State != fleet.Unhealthy {
+	if err != nil {
 		return err
+	}
+	o.restoreTraffic(ctx, run)
+	if awaitsCNI || req.Server.State != fleet.Unhealthy {
+		return nil
 	}
 	return o.SetServerState(ctx, req.Server, fleet.Ready)
 }

@@ -87,8 +87,9 @@ func (o *Operations) cordonForOperation(ctx context.Context, run *workflow.Run, 
 	})
 }
 
-// releaseCordon removes the cordon that this operation has set.
+// releaseCordon removes the cordon that this operation has set, and returns the node to the load balancers.
 func (o *Operations) releaseCordon(ctx context.Context, run *workflow.Run) error {
+	o.restoreTraffic(ctx, run)
 	state, err := downtimeKey.Get(run)
 	if err != nil || state.Node == "" {
 		return err
@@ -123,12 +124,15 @@ func (o *Operations) withKubernetes(ctx context.Context, clusterID string, do fu
 		WithCause(fleet.Cause{Code: fleet.CodeAPIUnreachable}).WithHint("check the control planes: %s", fleet.Command("cluster health", clusterID))
 }
 
-// evictPods evicts the node's pods and waits until all that can leave have left.
+// evictPods diverts the node's traffic, evicts its pods, and waits until all that can leave have left.
 func (o *Operations) evictPods(ctx context.Context, run *workflow.Run, req operation.Request) error {
 	if !o.needsDrain(req) {
 		return run.NotNeeded(nil)
 	}
 	return o.withKubernetes(ctx, req.Cluster.ID, func(k *kube.Cluster) error {
+		if err := o.divertTraffic(ctx, run, k, req.Server.Hostname()); err != nil {
+			return err
+		}
 		overdue := o.Now().Sub(run.StepStarted()) > o.Paced(blockedTimeout)
 		result, err := k.EvictPods(ctx, req.Server.Hostname(), o.Now(), overdue)
 		switch {

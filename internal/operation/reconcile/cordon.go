@@ -32,3 +32,21 @@ func (r *Reconciler) releaseStaleCordons(ctx context.Context, c fleet.Cluster, k
 	}
 	return errors.Join(errs...)
 }
+
+// releaseStaleExclusions returns nodes to the Services' load balancers after their operation has ended. A cordoned
+// node stays out, unless no other target is left.
+func (r *Reconciler) releaseStaleExclusions(ctx context.Context, k *kube.Cluster, nodes []kube.Node) error {
+	var errs []error
+	for _, n := range nodes {
+		holder := n.ExcludedByOperation()
+		if holder == "" || n.Unschedulable && len(n.OtherTargets(nodes)) > 0 {
+			continue
+		}
+		op, err := r.Store.Operation(ctx, holder)
+		if err == nil && op.State.IsFinal() || fleet.KindOf(err) == fleet.NotFound {
+			err = k.IncludeFor(ctx, n.Name, holder)
+		}
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
+}

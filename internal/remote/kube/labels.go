@@ -152,10 +152,14 @@ func cordonPatch(n *corev1.Node, unschedulable bool, holder string) map[string]a
 	if holder != "" {
 		annotation = holder
 	}
-	return map[string]any{
-		"metadata": map[string]any{"resourceVersion": n.ResourceVersion, "annotations": map[string]any{cordonedByAnnotation: annotation, cordonedAnnotation: nil}},
-		"spec":     map[string]any{"unschedulable": unschedulable},
+	metadata := map[string]any{
+		"resourceVersion": n.ResourceVersion,
+		"annotations":     map[string]any{cordonedByAnnotation: annotation, cordonedAnnotation: nil},
 	}
+	if !unschedulable && excludingOperation(n.Labels) != "" { // it also returns to the load balancers
+		metadata["labels"] = map[string]any{corev1.LabelNodeExcludeBalancers: nil}
+	}
+	return map[string]any{"metadata": metadata, "spec": map[string]any{"unschedulable": unschedulable}}
 }
 
 // updateNode reads a node and sends the merge patch that buildPatch returns, retrying on conflict. A nil patch means nothing to do.
