@@ -13,6 +13,7 @@ const (
 	FaultAPI         = "kubernetes"
 	FaultEndpoint    = "endpoint"
 	FaultManifest    = "manifest"
+	FaultAddon       = "addon"   // as in "addon hccm"
 	FaultTalos       = "talos"   // a node does not answer
 	FaultVote        = "vote"    // a control plane has no vote in etcd
 	FaultService     = "service" // a Talos service, as in "service kubelet"
@@ -74,6 +75,7 @@ const (
 	ServiceDown        FaultCode = "service-down"   // Name, Text
 	DiskFilling        FaultCode = "disk-filling"   // Name, Percent
 	DatabaseLarge      FaultCode = "database-large" // Size, InUse
+	AddonUnready       FaultCode = "addon-unready"
 	DatabaseFull       FaultCode = "database-full"
 	CAExpiring         FaultCode = "ca-expiring"          // Name, At
 	CertExpiring       FaultCode = "certificate-expiring" // Name, At

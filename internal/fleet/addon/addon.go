@@ -24,7 +24,8 @@ type Builtin struct {
 	Description string
 	Source      client.AddonSource // with the recommended version
 	HoldsToken  bool
-	IsCNI       bool // nodes are not Ready without it
+	IsCNI       bool              // nodes are not Ready without it
+	CrashCauses map[string]string // what to check first if its pods crash, by kind of workload
 
 	values   func(version string, f Facts) table
 	fixedIn  string // older versions have knownBug
@@ -47,6 +48,9 @@ func Builtins() []Builtin {
 		values:      cloudControllerValues,
 		fixedIn:     "1.30.1",
 		knownBug:    "can crash because the Cloud API no longer reports datacenters",
+		CrashCauses: map[string]string{
+			"Deployment": "Check that its Hetzner API token is valid, and that the cluster's network exists",
+		},
 	}, {
 		Name:        client.AddonCSI,
 		Description: "Hetzner CSI driver: volumes for PersistentVolumeClaims",
@@ -55,6 +59,10 @@ func Builtins() []Builtin {
 		values:      csiValues,
 		fixedIn:     "2.22.1",
 		knownBug:    "can create volumes in the wrong location",
+		CrashCauses: map[string]string{
+			"Deployment": "Check that its Hetzner API token is valid",
+			"DaemonSet":  "Check that the node's route to the metadata service (169.254.169.254) uses the public interface",
+		},
 	}, {
 		Name:        client.AddonMetricsServer,
 		Description: "Resource metrics for kubectl top and pod autoscaling",

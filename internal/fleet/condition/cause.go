@@ -58,6 +58,7 @@ const (
 	KindDatabase      Kind = "database"
 	KindEndpoint      Kind = "endpoint"
 	KindManifest      Kind = "manifest"
+	KindAddon         Kind = "addon"
 	KindBalancer      Kind = "load-balancer"
 	KindFirewall      Kind = "firewall"
 	KindDisk          Kind = "disk"

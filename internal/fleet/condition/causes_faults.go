@@ -80,6 +80,9 @@ func (d *diagnosis) describeFaults(faults []fleet.Fault) Cause {
 		c.Kind, c.Code, c.Impact, c.Fact = KindManifest, Degraded, "is missing objects", describeFault(first)
 		c.Meaning = "Talos keeps retrying, and may not create the objects that follow. Fix or remove the patch, then apply."
 		c.Remedies = d.remediesOfHint(first)
+	case hasCheck(fleet.FaultAddon)(first):
+		c.Kind, c.Code, c.Impact = KindAddon, Degraded, "has a failing add-on"
+		c.Fact, c.Remedies = describeFault(first), d.remediesOfHint(first)
 	case first.Check == fleet.FaultCordon:
 		d.describeCordons(&c, faults, nodes)
 	case detail.Code == fleet.Firewalled:

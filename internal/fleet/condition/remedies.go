@@ -34,6 +34,10 @@ func labelRemedy(command fleet.Remedy) Remedy {
 		label = "Check again"
 	case command.Action == "cluster workers":
 		label = "Review the node pool"
+	case command.Action == "addon upgrade":
+		label = "Apply add-on"
+	case command.Action == "addon remove":
+		label = "Remove add-on"
 	case command.Action == "server show":
 		label = "View " + command.Target
 	case command.Action != "":

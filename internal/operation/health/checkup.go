@@ -49,6 +49,9 @@ func Check(ctx context.Context, r *operation.Runner, cluster fleet.Cluster) (all
 	}
 	report.Kubernetes.csrsUnchecked = !checked
 	report.manifests = checkManifests(ctx, r, cluster, report)
+	if report.addons, err = checkAddons(ctx, r, cluster, report); err != nil {
+		return nil, report, err
+	}
 	all = slices.Concat(report.Faults(), report.Warnings(), expiring, certificateFaults(ctx, r, report), access, backups, groups, unapproved)
 	all = append(all, clockFaults(ctx, r, cluster, report)...)
 	for i := range all {

@@ -21,6 +21,8 @@ func (r ClusterReport) CouldDetect(fault fleet.Fault) bool {
 		return true
 	case check == fleet.FaultManifest:
 		return r.manifests.complete
+	case check == fleet.FaultAddon:
+		return !slices.Contains(r.addons.unchecked, fault.Check)
 	case fault.Check == unapprovedCSRCheck:
 		return r.Kubernetes.Problem == "" && !r.Kubernetes.csrsUnchecked
 	case slices.Contains([]string{fleet.FaultNode, fleet.FaultCordon, fleet.FaultTaint, fleet.FaultAddress, fleet.FaultEndpoint}, check):

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 	"github.com/santhosh-tekuri/jsonschema/v6/kind"
@@ -117,14 +118,16 @@ func describeViolation(e *jsonschema.ValidationError) (all []string) {
 	return []string{path + " violates the schema's " + strings.Join(e.ErrorKind.KeywordPath(), ".") + " rule"}
 }
 
-// hideValues removes the user's values from a message of Helm. It matches single words, because templates fold and
-// indent longer texts.
+// hideValues removes the user's values from a message of Helm. It matches single words, because templates fold, indent
+// and escape longer texts.
 func hideValues(message, values string) string {
 	const minSecretLength = 6
+	mayBeEscaped := func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) }
 	var words []string
 	var collect func(n *yaml.Node)
 	collect = func(n *yaml.Node) {
 		words = append(words, strings.Fields(n.Value)...)
+		words = append(words, strings.FieldsFunc(n.Value, mayBeEscaped)...)
 		for i, child := range n.Content {
 			if isKey := n.Kind == yaml.MappingNode && i%2 == 0; !isKey {
 				collect(child)
