@@ -20,6 +20,7 @@ type FleetFiles struct {
 	Prune       bool   `json:"prune,omitempty" doc:"remove previously applied records that are no longer in the files"`
 	NextInstall bool   `json:"nextInstall,omitempty" doc:"if a change would break a running node, save it for the node's next install"`
 	Fingerprint string `json:"fingerprint,omitempty" doc:"fingerprint of the approved plan; the apply fails with a conflict if the plan has changed"`
+	ShareToken  bool   `json:"shareToken,omitempty" doc:"allow add-ons to store the Hetzner API token in their clusters"`
 	GroupConsent
 }
 
@@ -35,6 +36,16 @@ type FleetPlan struct {
 	Rules       []RuleMatch       `json:"rules,omitempty" doc:"the new and changed rules"`
 	Groups      []WorkerGroupPlan `json:"groups,omitempty" doc:"costs and deletions caused by node pool changes"`
 	Consent     GroupConsent      `json:"consent,omitzero" doc:"confirmation that the apply request must include"`
+
+	Addons []ClusterAddonPlans `json:"addons,omitempty" doc:"requires an administrator who may read secrets"`
+}
+
+// ClusterAddonPlans describes what files change in the add-ons of one cluster.
+type ClusterAddonPlans struct {
+	Cluster      string      `json:"cluster"`
+	Plans        []AddonPlan `json:"plans" nullable:"false"`
+	TokenWarning string      `json:"tokenWarning,omitempty" doc:"set if the apply requires shareToken"`
+	Operation    string      `json:"operation,omitempty" doc:"id of the operation that the apply started"`
 }
 
 // RuleMatch lists the servers that a rule matches after an apply.

@@ -92,7 +92,7 @@ If the records change before you confirm, you are prompted again with a new plan
 three times, and stops if a new plan removes something that the first did not.
 
 Node pools create and delete servers. --yes does not confirm that: add --max-monthly and --allow-delete, as the plan
-shows.`,
+shows. Nor does it confirm storing the Hetzner API token in a cluster, for add-ons: add --share-token.`,
 		Example: "  talos-manager apply -f fleet\n  talos-manager apply -f fleet --prune --yes",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(in.paths) > 0 {
@@ -118,6 +118,7 @@ shows.`,
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show the changes, like plan -f")
 	cmd.Flags().BoolVarP(&confirmed, "yes", "y", false, "skip the confirmation prompt")
 	cmd.Flags().StringVar(&in.request.Monthly, "max-monthly", "", "with --yes: maximum net monthly cost of the changed node pools")
+	cmd.Flags().BoolVar(&in.request.ShareToken, "share-token", false, term.ShareTokenUsage)
 	return cmd
 }
 
@@ -147,6 +148,7 @@ func (p *program) planFiles(ctx context.Context, c *client.Client, in fleetInput
 	if err := p.showFleetPlan(plan); err != nil {
 		return err
 	}
+	p.noteTokenWarning(tokenWarnings(plan))
 
 	switch {
 	case len(plan.Refusals) > 0:
@@ -167,11 +169,11 @@ func (p *program) confirmAndApplyFiles(ctx context.Context, c *client.Client, in
 		return first, err
 	}
 	for plan, attempt := first, 1; ; attempt++ {
-		if err := p.approveFleetPlan(ctx, plan, confirmed); err != nil {
+		if err := p.approveFleetPlan(ctx, plan, confirmed, in.request.ShareToken); err != nil {
 			return plan, err
 		}
 		approved := in.request
-		approved.Fingerprint = plan.Fingerprint
+		approved.Fingerprint, approved.ShareToken = plan.Fingerprint, tokenWarnings(plan) != ""
 		if !confirmed { // the question has named it
 			approved.GroupConsent = plan.Consent
 		} else if err := checkConsentFlags(plan.Consent, in.request.GroupConsent); err != nil {
@@ -201,7 +203,7 @@ func (p *program) confirmAndApplyFiles(ctx context.Context, c *client.Client, in
 
 // approveFleetPlan shows a plan and returns nil if it may be saved. An empty plan is saved without a question, so that the manager
 // records which parts the files define.
-func (p *program) approveFleetPlan(ctx context.Context, plan client.FleetPlan, confirmed bool) error {
+func (p *program) approveFleetPlan(ctx context.Context, plan client.FleetPlan, confirmed, shareToken bool) error {
 	if len(plan.Refusals) > 0 {
 		if err := p.showFleetPlan(plan); err != nil {
 			return err
@@ -214,15 +216,18 @@ func (p *program) approveFleetPlan(ctx context.Context, plan client.FleetPlan, c
 		dialog.Out = p.Err
 	}
 	dialog.printFleetPlan(plan)
-	if confirmed || len(plan.Changes) == 0 {
-		return nil
-	}
 
-	if p.stdinTaken {
+	if p.stdinTaken && !confirmed {
 		if tty, err := os.Open("/dev/tty"); err == nil {
 			defer tty.Close()
 			dialog.In = tty
 		}
+	}
+	if err := dialog.ConfirmTokenSharing(ctx, tokenWarnings(plan), shareToken); err != nil {
+		return err
+	}
+	if confirmed || len(plan.Changes) == 0 {
+		return nil
 	}
 	if !dialog.IsInteractive() {
 		return fleet.Errorf(fleet.Refused, "nothing was saved: confirmation required, but there is no terminal").WithHint("add --yes to confirm")
@@ -233,6 +238,14 @@ func (p *program) approveFleetPlan(ctx context.Context, plan client.FleetPlan, c
 	}
 	question += describeConsent(plan.Consent)
 	return dialog.ConfirmYes(ctx, term.WrapText(term.StripControlChars(question)+"?", term.MaxTextWidth-len(" [y/N] y")))
+}
+
+// tokenWarnings returns the warnings of all clusters that would get a Hetzner API token.
+func tokenWarnings(plan client.FleetPlan) (text string) {
+	for _, a := range plan.Addons {
+		text = strings.TrimSpace(text + " " + a.TokenWarning)
+	}
+	return text
 }
 
 // checkConsentFlags names the flags that an unattended apply lacks. The manager compares the sums.
@@ -281,6 +294,11 @@ func (p *program) reportAppliedFiles(ctx context.Context, c *client.Client, plan
 		p.printOutdatedClusters(ctx, c, plan.Configs)
 		for _, u := range plan.Configs.Upgrades {
 			p.NoteWrapped(fmt.Sprintf("to roll out the new image to %s: %s", fleet.FormatCount(len(u.Servers), "node"), u.Command))
+		}
+		for _, a := range plan.Addons {
+			if a.Operation != "" {
+				p.Notef("applying the add-ons of %s: %s", a.Cluster, fleet.Command("operation logs", a.Operation, "--follow"))
+			}
 		}
 		p.printFileWarnings(slices.DeleteFunc(slices.Clone(plan.Warnings), func(w client.FileProblem) bool { return w.Hint == "" }))
 	}

@@ -37,6 +37,12 @@ func (p *program) printFleetPlan(plan client.FleetPlan) {
 		writeFileProblems(p.Out, "", plan.Refusals)
 		return
 	}
+	for _, cluster := range plan.Addons {
+		for _, change := range cluster.Plans {
+			fmt.Fprintf(p.Out, "Add-on %s of %s:\n", change.Addon.Name, cluster.Cluster)
+			writeAddonPlan(p.Out, change)
+		}
+	}
 	writeRuleMatches(p.Out, plan.Rules)
 	writeKeptRecords(p.Out, plan.NotInFiles)
 	writeGroupPlans(p.Out, plan.Groups...)

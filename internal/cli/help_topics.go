@@ -7,7 +7,7 @@ type helpGroup struct{ title, names string }
 var dailyCommands = []helpGroup{
 	{"Get started:", "up demo login serve down"},
 	{"Operate:", "status cluster pool server node etcd operation logs"},
-	{"Configure:", "patch firewall plan apply"},
+	{"Configure:", "patch addon firewall plan apply"},
 	{"Control access:", "user sso token"},
 }
 
@@ -16,7 +16,7 @@ var helpGroups = map[string][]helpGroup{
 	"talos-manager": {
 		{"Get started:", "up demo login down"},
 		{"Observe:", "status get describe logs log event audit alert-channel"},
-		{"Clusters:", "cluster pool node service etcd firewall rule talosctl"},
+		{"Clusters:", "cluster pool addon node service etcd firewall rule talosctl"},
 		{"Servers:", "account server order orphan vswitch ssh-key"},
 		{"Machine configs:", "patch recipe layer variable config machine-config secrets"},
 		{"Images:", "schematic extension registry-cache"},

@@ -23,7 +23,7 @@ func (p *program) root() *cobra.Command {
 		p.eventCommand(), p.auditCommand(), p.logCommand(), p.mirrorCommand(), p.notifierCommand(), p.serveCommand(),
 		p.moveCommand(), p.backupCommand(), p.databaseCommand(), p.sealKeyCommand(), p.addressCommand(),
 		p.contextCommand(), p.whoamiCommand(), p.logoutCommand(), p.personCommand(), p.sessionCommand(),
-		p.tokenCommand(), p.ssoCommand(), p.poolCommand(), p.versionCommand(),
+		p.tokenCommand(), p.ssoCommand(), p.poolCommand(), p.addonCommand(), p.versionCommand(),
 		hidden(p.groupCommand()), hidden(p.identityCommand()))
 	root.Version = p.build.Version
 	root.SetVersionTemplate("{{.Name}} {{.Version}}\n")

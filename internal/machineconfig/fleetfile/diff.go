@@ -2,6 +2,7 @@ package fleetfile
 
 import (
 	"cmp"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -80,6 +82,8 @@ func (c *fieldChanges) diffValue(before, after reflect.Value, path string) {
 	case isUnset(before) && isUnset(after):
 	case t == reflect.TypeFor[[]Patch]():
 		c.diffPatches(before.Interface().([]Patch), after.Interface().([]Patch), path)
+	case t == reflect.TypeFor[[]Addon]():
+		c.diffAddons(before.Interface().([]Addon), after.Interface().([]Addon), path)
 	case t.Kind() == reflect.Pointer:
 		c.diffStruct(orZero(before.Elem(), t.Elem()), orZero(after.Elem(), t.Elem()), path)
 	case t.Kind() == reflect.Map:
@@ -168,6 +172,23 @@ func indexPatches(patches []Patch) (names []string, byName map[string]Patch) {
 		names, byName[patch.Name] = append(names, patch.Name), patch
 	}
 	return names, byName
+}
+
+// diffAddons compares add-ons by name. An added or removed one is shown with its version.
+func (c *fieldChanges) diffAddons(before, after []Addon, path string) {
+	old := lists.KeyBy(before, func(a Addon) string { return a.Name })
+	for _, a := range after {
+		was, exists := old[a.Name]
+		if !exists {
+			c.add(fleet.JoinFieldPath(path, a.Name), "", cmp.Or(a.Version, "{}"))
+			was.Version = a.Version
+		}
+		c.diffStruct(reflect.ValueOf(was), reflect.ValueOf(a), fleet.JoinFieldPath(path, a.Name), "name")
+		delete(old, a.Name)
+	}
+	for _, name := range slices.Sorted(maps.Keys(old)) {
+		c.add(fleet.JoinFieldPath(path, name), cmp.Or(old[name].Version, "{}"), "")
+	}
 }
 
 // diffSchematic compares the top-level fields of two schematics.

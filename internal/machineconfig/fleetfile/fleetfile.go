@@ -17,7 +17,7 @@ type Fleet struct {
 	Accounts     []Account     `doc:"A provider account, or a group of servers added by address."`
 	Schematics   []Schematic   `doc:"An image's extensions and kernel arguments, in Image Factory format."`
 	Configs      []Config      `doc:"Named patches and variables that several clusters and servers can use."`
-	Clusters     []Cluster     `doc:"A cluster with its versions, patches, policy, gates, backups and firewall."`
+	Clusters     []Cluster     `doc:"A cluster with its versions, patches, policy, gates, backups, firewall and add-ons."`
 	Rules        []Rule        `doc:"Labels and taints for matching nodes."`
 	Servers      []Server      `doc:"A server's cluster, role, disk and patches."`
 	WorkerGroups []WorkerGroup `doc:"A node pool of identical Cloud workers. Ordering and deleting its servers needs separate confirmation."`
@@ -117,7 +117,7 @@ type Config struct {
 	Layer
 }
 
-// Cluster is a cluster with its layers, policy, gates, backup plan and firewall.
+// Cluster is a cluster with its layers, policy, gates, backup plan, firewall and add-ons.
 type Cluster struct {
 	Header
 	Endpoint          string `json:"endpoint" doc:"Kubernetes API endpoint, as https://HOST:6443"`
@@ -141,6 +141,18 @@ type Cluster struct {
 	Gates         map[string]client.NewGate `json:"gates,omitempty" doc:"conditions that a rollout waits for before each node, by name"`
 	Backups       *Backups                  `json:"backups,omitempty" doc:"backup destination and schedule"`
 	Firewall      *client.FirewallSettings  `json:"firewall,omitempty" doc:"allowed access to its nodes; changes apply immediately"`
+	Addons        []Addon                   `json:"addons,omitempty" doc:"Helm charts to install; changes apply immediately"`
+}
+
+// Addon is a Helm chart in a cluster. It has no field for sharing the Hetzner token: a file cannot give that consent.
+type Addon struct {
+	Name         string `json:"name" doc:"a built-in add-on, or the release name of another chart"`
+	Repository   string `json:"repository,omitempty" doc:"URL of the Helm chart repository; default: the built-in one"`
+	Chart        string `json:"chart,omitempty" doc:"chart name; default: the built-in one"`
+	Version      string `json:"version,omitempty" doc:"chart version; default: the installed or recommended one"`
+	Namespace    string `json:"namespace,omitempty" doc:"namespace to install into"`
+	Values       YAML   `json:"values,omitempty" doc:"Helm values, merged over the built-in ones"`
+	ValuesSecret string `json:"valuesSecret,omitempty" doc:"secret that holds the values, in place of values"`
 }
 
 // Backups is the backup plan of a cluster.

@@ -1,0 +1,186 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/progress"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/addon"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/fleetfile"
+	"github.com/talos-manager/talos-manager/internal/remote/chart"
+)
+
+// addonChange is one run of addon install, upgrade, remove or detach.
+type addonChange struct {
+	*program
+	change                        client.AddonChange
+	valuesFiles                   []string
+	tokenStdin, dryRun, confirmed bool
+	wait                          waitFlags
+}
+
+// allFlags returns a command with the flags of all four actions.
+func (a *addonChange) allFlags() *cobra.Command {
+	cmd := &cobra.Command{Long: addonHelp}
+	f := cmd.Flags()
+	f.StringVar(&a.change.Repository, "repo", "", "URL of the Helm chart repository; not needed for built-in add-ons")
+	f.StringVar(&a.change.Chart, "chart", "", "chart name in that repository")
+	f.StringVar(&a.change.Version, "version", "", "chart version; default: the installed or recommended one")
+	f.StringVarP(&a.change.Namespace, "namespace", "n", "", "namespace to install into")
+	f.StringSliceVarP(&a.valuesFiles, "values", "f", nil,
+		"values file, or - for stdin; replaces your saved values (repeatable; later files win)")
+	f.BoolVar(&a.change.ShareToken, "share-token", false, term.ShareTokenUsage)
+	f.BoolVar(&a.tokenStdin, "token-stdin", false, "read a separate Hetzner API token for the cluster from stdin")
+	f.BoolVarP(&a.confirmed, "yes", "y", false, "skip the confirmation prompt")
+	f.BoolVar(&a.dryRun, "dry-run", false, "only show the changes")
+	a.wait.addFlags(cmd)
+	must(cmd.MarkFlagFilename("values", "yaml", "yml", "json"))
+	return cmd
+}
+
+func (a *addonChange) run(ctx context.Context, c *client.Client, args []string) (err error) {
+	cluster, name := args[0], args[1]
+	if a.change.Values, err = a.readValues(); err != nil {
+		return err
+	}
+	if a.tokenStdin {
+		if a.change.Token, err = a.readSecret(ctx, "token-stdin", "Hetzner API token for the cluster"); err != nil {
+			return err
+		}
+	}
+	plan, err := c.PlanAddon(ctx, cluster, name, a.change)
+	if err != nil {
+		return err
+	}
+
+	diffOut := a.Err // stdout is for the result
+	if a.dryRun && a.Output == "table" && a.change.Action != client.AddonDetach {
+		diffOut = a.Out
+	}
+	writeAddonPlan(diffOut, plan)
+	if a.dryRun || plan.Unchanged {
+		a.noteTokenWarning(plan.TokenWarning)
+		return a.showResult(plan)
+	}
+
+	if err := a.confirm(ctx, cluster, plan); err != nil {
+		return err
+	}
+	a.change.Plan, a.change.ShareToken = plan.ID, plan.TokenWarning != ""
+	if plan, err = c.ChangeAddon(ctx, cluster, name, a.change); err != nil {
+		return err
+	}
+	return errors.Join(a.follow(ctx, c, cluster, plan), a.showResult(plan))
+}
+
+// readValues merges the values files as Helm does. A single file keeps its comments.
+func (a *addonChange) readValues() (*string, error) {
+	if !a.cmd.Flags().Changed("values") {
+		return nil, nil
+	}
+	if len(a.valuesFiles) == 0 {
+		return nil, &term.UsageError{Text: "--values: the file name is empty", Hint: "pass a file, or - for stdin"}
+	}
+	var merged chart.Release
+	for _, path := range a.valuesFiles {
+		text, err := a.readFlagFile("values", path)
+		if err != nil {
+			return nil, err
+		}
+		if path == stdinName && text == "" { // a failed command in a pipe must not remove the saved values
+			return nil, &term.UsageError{Text: "--values: stdin is empty", Hint: "to remove your values, pass an empty file"}
+		}
+		if _, err := fleetfile.Decode(path, []byte(text)); err != nil {
+			return nil, err
+		}
+		if merged.Values = text; len(merged.Defaults) > 0 {
+			merged.Values, err = merged.HelmValues()
+		}
+		if err == nil {
+			merged.Defaults, err = chart.ParseValues(merged.Values)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", path, err)
+		}
+	}
+	return &merged.Values, nil
+}
+
+func (a *addonChange) confirm(ctx context.Context, cluster string, plan client.AddonPlan) error {
+	if err := a.ConfirmTokenSharing(ctx, plan.TokenWarning, a.change.ShareToken); err != nil || a.confirmed {
+		return err
+	}
+	if !a.IsInteractive() {
+		return fleet.Errorf(fleet.Refused, "nothing was changed: confirmation required, but there is no terminal").
+			WithHint("add --yes to confirm")
+	}
+	return a.ConfirmYes(ctx, addon.DescribeChange(a.change.Action, plan.Addon.Name, cluster)+"?")
+}
+
+// follow says what happens after the save. With --wait, it updates the plan's operation until that has ended.
+func (a *addonChange) follow(ctx context.Context, c *client.Client, cluster string, plan client.AddonPlan) error {
+	name, list := plan.Addon.Name, fleet.Command("addon list", cluster)
+	isDue := plan.Addon.State == client.AddonPending || plan.Addon.State == client.AddonRemoving
+	switch {
+	case a.change.Action == client.AddonDetach:
+		a.Notef("add-on %s detached", name)
+	case plan.Operation != nil:
+		dialog := *a.program
+		if a.Output != "table" { // the result is the plan
+			dialog.Out, dialog.Output = io.Discard, "json"
+		}
+		ops := []progress.Operation{{Operation: *plan.Operation}}
+		err := dialog.awaitAndShow(ctx, c, ops, a.wait)
+		*plan.Operation = ops[0].Operation
+		return err
+	case isDue && a.wait.wait:
+		return fleet.Errorf(fleet.Unavailable, "the change to %s is saved, but cannot be applied yet", name).
+			WithHint("the manager applies it when the cluster is ready: %s", list)
+	default:
+		a.Notef("saved; check its state: %s", list)
+	}
+	return nil
+}
+
+// showResult prints the plan for -o json and -o yaml. As text, only a detach has a result: its values.
+func (a *addonChange) showResult(plan client.AddonPlan) error {
+	if a.Output != "table" {
+		return a.show(plan, nil)
+	}
+	if a.change.Action != client.AddonDetach {
+		return nil
+	}
+	_, err := io.WriteString(a.Out, plan.HelmValues)
+	a.Notef("\nTo manage it with Helm, save the values as %s, and run:\n  %s",
+		addon.ValuesFile(plan.Addon.Name), addon.HelmCommand(plan.Addon))
+	return err
+}
+
+func writeAddonPlan(w io.Writer, plan client.AddonPlan) {
+	writeIndented(w, "", addon.DescribeSource(plan.Addon.AddonSource))
+	for _, line := range addon.DiffLines(plan.Objects) {
+		fmt.Fprintln(w, term.StripControlChars(line))
+	}
+	for _, note := range slices.Concat(plan.Addon.Warnings, plan.Notes) {
+		writeIndented(w, "", note)
+	}
+	if plan.Unchanged {
+		fmt.Fprintln(w, "No changes.")
+	}
+	fmt.Fprintln(w)
+}
+
+// noteTokenWarning tells the user of a dry run that the change will need consent.
+func (p *program) noteTokenWarning(warning string) {
+	if warning != "" {
+		p.NoteWrapped(warning + " Confirm this at the prompt, or with --share-token.")
+	}
+}
