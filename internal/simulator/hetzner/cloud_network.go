@@ -31,7 +31,9 @@ func (p *project) plugNICs(v *cloudServer) {
 	var all []world.PrivateNIC
 	for _, a := range v.networks {
 		n := p.findResource("networks", a.Network).(*network)
-		all = append(all, world.PrivateNIC{MAC: a.MACAddress, Address: netip.MustParseAddr(a.IP), Network: n.ipRange})
+		nic := world.PrivateNIC{MAC: a.MACAddress, Address: netip.MustParseAddr(a.IP), Network: n.ipRange, NetworkID: n.ID}
+		nic.VSwitchID, nic.VSwitchSubnet = n.coupling()
+		all = append(all, nic)
 	}
 	v.SetPrivateNICs(all)
 }
@@ -83,6 +85,9 @@ func (n *network) tryAddSubnet(s schema.NetworkSubnet) (response, bool) {
 	case len(n.Subnets) > 0 && n.Subnets[0].NetworkZone != s.NetworkZone:
 		return invalidField("network_zone", "all subnets must be in one network zone"), true
 	}
+	if problem := n.couplingProblem(s); problem != "" {
+		return invalidField("vswitch_id", problem), true
+	}
 	s.Gateway = n.ipRange.Addr().Next().String() // the whole network's gateway
 	next := subnet{NetworkSubnet: s}
 	if s.VSwitchID != 0 {
@@ -103,6 +108,9 @@ func (cl *Cloud) addSubnet(c *cloudCall) response {
 	}
 	if resp, refused := n.tryAddSubnet(in); refused {
 		return resp
+	}
+	for _, v := range c.servers {
+		c.plugNICs(v)
 	}
 	return actionCreated(cl.startAction(c, "add_subnet", time.Second, []schema.ActionResourceReference{{ID: n.ID, Type: "network"}}, func() {}, func() {}), nil)
 }

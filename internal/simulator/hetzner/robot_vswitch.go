@@ -94,7 +94,11 @@ func (r *Robot) withVSwitch(handle func(*robotCall, *vswitch) response) func(*ro
 		for _, v := range c.vswitches {
 			v.pruneMembers(c.now)
 			if strconv.FormatInt(v.id, 10) == c.args[0] {
-				return handle(c, v)
+				resp := handle(c, v)
+				if len(c.form) > 0 { // a change
+					c.plugVSwitches()
+				}
+				return resp
 			}
 		}
 		return robotErrorResponse(http.StatusNotFound, "NOT_FOUND", "vswitch not found")

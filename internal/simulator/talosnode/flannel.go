@@ -28,8 +28,9 @@ func (s *netState) flannelAddress(args []string) netip.Addr {
 		name, value, _ := strings.Cut(arg, "=")
 		host, _ := netip.ParseAddr(value)
 		for _, v := range s.sideLinks {
+			hasRoute := slices.ContainsFunc(v.routes, func(r linkRoute) bool { return r.to.Contains(host) })
 			for _, p := range v.addresses {
-				if name == "--iface" && value == v.link.Name || name == "--iface-can-reach" && p.Contains(host) {
+				if name == "--iface" && value == v.link.Name || name == "--iface-can-reach" && (p.Contains(host) || hasRoute) {
 					return p.Addr()
 				}
 			}

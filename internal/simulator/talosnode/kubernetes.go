@@ -182,6 +182,7 @@ func (k *kubeRuntime) prepareKubeletStart(key string) world.Kubelet {
 			return other != nil && currentKey == key
 		},
 		APIServerNode: k.apiServerNodeName,
+		IsIsolated:    n.isOutsideCloudNetwork,
 		FlannelAddress: func() netip.Addr {
 			args, _ := flannelArgs(n.env.Clusters.runningNodes(n))
 			return n.net.Load().flannelAddress(args)

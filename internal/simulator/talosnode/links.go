@@ -33,8 +33,9 @@ var ipv6Gateway = netip.MustParseAddr("fe80::1")
 // linkSpec is the merged configuration of one interface.
 type linkSpec struct {
 	name             string
-	logical          bool     // created by Talos; otherwise only the NIC exists
-	parent           string   // of a VLAN
+	logical          bool   // created by Talos; otherwise only the NIC exists
+	parent           string // of a VLAN
+	vlan             uint16
 	ports            []string // of a bond or a bridge
 	down             bool
 	mtu              uint32 // 0: the default
@@ -87,7 +88,10 @@ func (n *node) computeNetwork(cfg config.Provider, s *netState) {
 		if l != links.uplink() && l.logical && !l.down && (l.parent == "" || links.exists(l.parent)) {
 			s.addresses, s.routes = append(s.addresses, l.addresses...), append(s.routes, links.kernelRoutes(l, false)...)
 			if l.parent != "" { // a VLAN inherits its parent's MTU
-				s.sideLinks = append(s.sideLinks, sideLink{resources.Link{Name: l.name, MAC: n.machine.MAC, Kind: "vlan", MTU: cmp.Or(l.mtu, s.nicMTU)}, l.addresses})
+				s.sideLinks = append(s.sideLinks, sideLink{
+					link:      resources.Link{Name: l.name, MAC: n.machine.MAC, Kind: "vlan", MTU: cmp.Or(l.mtu, s.nicMTU)},
+					addresses: l.addresses, routes: l.routes, vlan: l.vlan,
+				})
 			}
 		}
 	}
@@ -224,7 +228,7 @@ func (ls *linkSet) readDocuments(cfg config.Provider) {
 		l.logical, l.down, l.mtu = !physical, !doc.Up().ValueOr(true), doc.MTU().ValueOrZero()
 		switch doc := doc.(type) {
 		case configs.NetworkVLANConfig:
-			l.parent = doc.ParentLink()
+			l.parent, l.vlan = doc.ParentLink(), doc.VLANID()
 		case configs.NetworkBondConfig:
 			l.ports = doc.Links()
 		case configs.NetworkBridgeConfig:
@@ -281,7 +285,7 @@ func (ls *linkSet) readDevice(name string, d configs.Device) {
 	}
 	for _, v := range d.Vlans() {
 		vlan := ls.getOrAdd(nethelpers.VLANLinkName(name, v.ID()))
-		vlan.logical, vlan.parent, vlan.mtu = true, name, v.MTU()
+		vlan.logical, vlan.parent, vlan.mtu, vlan.vlan = true, name, v.MTU(), v.ID()
 		vlan.addLegacyAddressesAndRoutes(v.Addresses(), v.Routes())
 	}
 }
@@ -317,7 +321,7 @@ func (ls *linkSet) readMeta(text string) {
 	for _, s := range spec.Links {
 		l := ls.getOrAdd(s.Name)
 		if l.mtu = cmp.Or(l.mtu, s.MTU); s.Logical {
-			l.logical, l.parent = true, s.ParentName
+			l.logical, l.parent, l.vlan = true, s.ParentName, s.VLAN.VID
 		}
 	}
 	for _, a := range spec.Addresses {

@@ -40,6 +40,8 @@ type netState struct {
 type sideLink struct {
 	link      resources.Link
 	addresses []netip.Prefix
+	routes    []linkRoute
+	vlan      uint16
 }
 
 // route is an entry of the main routing table.

@@ -50,7 +50,7 @@ func (ls *linkSet) addPrivateCard(c *card, defaultDHCP bool, s *netState) {
 	}
 	link := sideLink{link: resources.Link{Name: c.link, MAC: c.mac, MTU: l.mtu}}
 	if !l.down {
-		link.addresses = l.addresses
+		link.addresses, link.routes = l.addresses, l.routes
 		s.addresses, s.routes = append(s.addresses, l.addresses...), append(s.routes, ls.kernelRoutes(l, false)...)
 	}
 	s.sideLinks = append(s.sideLinks, link)

@@ -133,6 +133,7 @@ type Machine struct {
 	boots        int
 	faults       Faults
 	privateNICs  []PrivateNIC
+	vswitches    map[uint16]int64
 	powerButton  chan struct{}
 	nicsChanged  chan struct{}
 	instantBoot  chan struct{} // if not nil, the next boot takes no time and closes it

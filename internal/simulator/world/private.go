@@ -12,6 +12,24 @@ type PrivateNIC struct {
 	MAC     string
 	Address netip.Addr
 	Network netip.Prefix // all of it is behind its first address, the gateway
+
+	NetworkID     int64
+	VSwitchID     int64 // coupled with the network; 0: none
+	VSwitchSubnet netip.Prefix
+}
+
+// VSwitchAt returns the ID of the vSwitch that a dedicated machine has on a VLAN, or 0.
+func (m *Machine) VSwitchAt(vlan uint16) int64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.vswitches[vlan]
+}
+
+// SetVSwitches replaces the IDs of the machine's vSwitches, by VLAN.
+func (m *Machine) SetVSwitches(byVLAN map[uint16]int64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.vswitches = byVLAN
 }
 
 // NICsChanged tells the running system of network cards that have come or gone.
