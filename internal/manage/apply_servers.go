@@ -98,6 +98,7 @@ func (a *applier) assignmentOf(s fleet.Server, doc fleetfile.Server) (to fleet.A
 
 	pinned := s.State != fleet.Known // an install stores the disk and the node name
 	from, change := s.Assignment, field.Convert[client.AssignmentChange](doc)
+	staysInCloudNetwork := from.ClusterID == clusterID && a.after.Clusters[clusterID].CloudNetwork != ""
 	change.Cluster, change.Config, change.Schematic = &clusterID, &configID, &schematicID
 	for _, f := range []struct {
 		to            **string
@@ -108,12 +109,13 @@ func (a *applier) assignmentOf(s fleet.Server, doc fleetfile.Server) (to fleet.A
 		{&change.Hostname, doc.Hostname, from.Hostname, pinned},
 		{&change.InstallDisk, doc.InstallDisk, from.InstallDisk, pinned},
 		{&change.EphemeralDisk, doc.EphemeralDisk, from.EphemeralDisk, s.IsNode()},
+		{&change.PrivateIP, doc.PrivateIP, from.PrivateIP, staysInCloudNetwork},
 	} {
 		if *f.to = &f.given; f.given == "" && f.settled {
 			*f.to = &f.stored
 		}
 	}
-	change.PrivateIP, change.DiskPolicy = &doc.PrivateIP, &doc.DiskPolicy
+	change.DiskPolicy = &doc.DiskPolicy
 	if to, err = applyAssignmentChange(a.after.Records, s, change); err != nil {
 		return to, err
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
+	"github.com/talos-manager/talos-manager/internal/manage/privatenet"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -47,6 +48,9 @@ type assignFunc func(ctx context.Context, actor, ref string, change client.Assig
 func (m *Manager) AssignServers(ctx context.Context, actor string, req AssignRequest) (Addition, error) {
 	a, err := m.planAddition(ctx, req)
 	if err != nil {
+		return a, err
+	}
+	if err := m.planPrivateAddresses(ctx, &a); err != nil {
 		return a, err
 	}
 	if req.DryRun {
@@ -173,6 +177,28 @@ func (m *Manager) planAddition(ctx context.Context, req AssignRequest) (a Additi
 		a.Members = append(a.Members, n)
 	}
 	return a, nil
+}
+
+// planPrivateAddresses rejects servers that could not reach the Cloud network of their cluster. It drops proposed
+// addresses outside the vSwitch subnet; the install chooses others.
+func (m *Manager) planPrivateAddresses(ctx context.Context, a *Addition) error {
+	joiner := privatenet.Joiner{Layers: m.Layers, Drivers: m.Drivers}
+	for i := range a.Members {
+		n := &a.Members[i]
+		if a.Cluster.ID == "" || n.unchanged || n.Err != nil {
+			continue
+		}
+		s := n.Server
+		s.Assignment = fleet.Assignment{ClusterID: a.Cluster.ID, Role: n.Role, Hostname: n.Hostname}
+		plan, err := joiner.Plan(ctx, s)
+		if n.Err = err; err != nil && !a.skipsRejected {
+			return err
+		}
+		if plan.Subnet.IsValid() && !plan.Accepts(n.PrivateIP) {
+			n.PrivateIP = ""
+		}
+	}
+	return nil
 }
 
 // loadTargetCluster returns the request's cluster and its servers. A new cluster has only the fields that a plan needs.

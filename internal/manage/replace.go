@@ -10,6 +10,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage/patches"
+	"github.com/talos-manager/talos-manager/internal/manage/privatenet"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -151,6 +152,9 @@ func checkReplacement(oldServer, replacement fleet.Server, c fleet.Cluster, req 
 			WithCause(fleet.Cause{Code: fleet.CodeNetwork}).WithHint("move it there first: %s", fleet.Command("server vswitch", replacement.Ref(), c.VSwitchID))
 	case req.KeepAddress && oldServer.Assignment.PrivateIP == "":
 		return fleet.Errorf(fleet.Invalid, "server %s has no private address to keep", oldServer.Name).WithHint("omit that option")
+	case req.KeepAddress && c.CloudNetwork != "" && replacement.Provider == fleet.HetznerCloud:
+		return fleet.Errorf(fleet.Invalid, "server %s cannot keep a private address: Hetzner assigns it", replacement.Name).
+			WithHint("omit that option")
 	}
 	return nil
 }
@@ -218,6 +222,9 @@ func (r *Replacement) inheritLayer(records *store.Records, oldServer, replacemen
 	}
 
 	for _, p := range old.Patches {
+		if privatenet.IsGenerated(records.Clusters[oldServer.Assignment.ClusterID], p) {
+			continue
+		}
 		if r.Contents.PatchIndex(p.Name) < 0 && !isMachineSpecific("patch "+p.Name, p.Text) {
 			r.Contents.Patches = append(r.Contents.Patches, p)
 		}

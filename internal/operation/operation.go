@@ -82,6 +82,8 @@ type Runner struct {
 	kubeconfigs  *configCache
 	talosconfigs *configCache // cached because each needs a newly issued certificate
 	closedPorts  closedPorts
+	layersOnce   sync.Once
+	layers       *patches.Layers // shared, so that parallel installs save one at a time
 
 	revisionChecks sync.Map     // the last revisionCheck, by account
 	rolesAppliedAt sync.Map     // by cluster

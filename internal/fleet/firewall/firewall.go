@@ -28,6 +28,8 @@ type Facts struct {
 	// KubeSpan is set if any node has it or is about to. Tunneled is set if all traffic between nodes takes it, and will go on to.
 	KubeSpan, Tunneled   bool
 	ControlPlanesRunPods bool // so they serve the own ports of workers too
+	// CloudNetwork is where the load balancers of a private cluster connect from. It is invalid for other clusters.
+	CloudNetwork netip.Prefix
 
 	// See fleet.NodeNetwork.
 	HostDNS                                bool

@@ -46,6 +46,7 @@ func NewPlan(s fleet.FirewallSettings, f Facts) (Plan, error) {
 	p.collectSources()
 	p.addAPIs()
 	p.addNodeServices()
+	p.addNodePorts()
 	p.addCNIs()
 	p.addHostDNS()
 	p.ControlPlanes = append(p.ControlPlanes, p.featureServices(f.ControlPlaneListeners)...)
@@ -151,6 +152,16 @@ func (p *planner) addNodeServices() {
 	p.addToAll(p.openToCluster(Service{Name: "kubelet", Title: "kubelet", Protocol: fleet.TCP, Ports: ports(KubeletPort)}))
 	if p.facts.KubeSpan { // WireGuard does not answer strangers
 		p.addToAll(Service{Name: "kubespan", Title: "KubeSpan", Protocol: fleet.UDP, Ports: ports(KubeSpanPort), Who: WordEverywhere, Other: Everywhere()})
+	}
+}
+
+// addNodePorts lets the load balancers of Services in. Hetzner's forward only TCP.
+func (p *planner) addNodePorts() {
+	if network := p.facts.CloudNetwork; network.IsValid() {
+		p.addToAll(Service{
+			Name: "nodeports", Title: "NodePorts", Who: "the Cloud network", Nodes: []netip.Prefix{network}, Internal: true,
+			Protocol: fleet.TCP, Ports: []fleet.PortRange{{First: firstNodePort, Last: lastNodePort}},
+		})
 	}
 }
 

@@ -19,6 +19,7 @@ const (
 	nearbyPorts      = 300 // so far apart, two ports of the cluster share a rule to make room for own ports
 
 	firstNodePort         = 30000
+	lastNodePort          = 32767
 	defaultFirstLocalPort = 32768 // of Linux
 )
 

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/firewall"
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
@@ -330,6 +331,10 @@ func (snap *snapshot) fillInput(cfg *ServerConfig, s fleet.Server) error {
 	}
 
 	source := machineconfig.VariableSource{Server: &s, Cluster: &c, PrivateMTU: c.PrivateMTU, Custom: custom}
+	if snap.contents(fleet.ScopeCluster, c.ID).NodeNetwork().IsValid() {
+		// Flannel derives the pods' MTU from the interface. This way, dedicated servers can join without a change.
+		source.PrivateMTU = cmp.Or(c.PrivateMTU, firewall.VSwitchMTU)
+	}
 	if s.Provider == fleet.HetznerRobot {
 		source.VLAN = cmp.Or(snap.vlan, snap.VSwitches[c.VSwitchID].VLAN)
 	}

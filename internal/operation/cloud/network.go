@@ -87,8 +87,15 @@ func (o *Operations) nodeSubnet(ctx context.Context, c fleet.Cluster) (string, e
 	if err != nil {
 		return "", err
 	}
+	required, err := o.PrivateNetwork().Required(ctx, c.ID)
+	if err != nil {
+		return "", err
+	}
 
 	for _, s := range servers {
+		if required && !s.IsNode() { // its install connects or refuses it
+			continue
+		}
 		addresses := []string{s.Assignment.PrivateIP}
 		if s.Observed != nil {
 			addresses = append(addresses, s.Observed.Addresses...)

@@ -65,7 +65,14 @@ func (o *Operations) PlanFor(ctx context.Context, c fleet.Cluster, record fleet.
 		return p, err
 	}
 
+	records, err := o.Renderer.Records(ctx)
+	if err != nil {
+		return p, err
+	}
+
 	p.collectFacts(gone)
+	p.Facts.CloudNetwork = records.Layer(fleet.ScopeCluster, c.ID).NodeNetwork()
+	p.Facts.Private = cmp.Or(p.Facts.Private, p.Facts.CloudNetwork)
 	p.unproven = firewall.UnprovenAddresses(addresses, o.Now())
 	p.Facts.Manager = firewall.LocateManager(record.Settings, addresses, o.Now())
 	p.Plan, err = firewall.NewPlan(record.Settings, p.Facts)

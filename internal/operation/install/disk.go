@@ -20,6 +20,9 @@ func (o *Operations) chooseDisk(ctx context.Context, run *workflow.Run, s fleet.
 		return err
 	}
 
+	if _, err := o.PrivateNetwork().Join(ctx, run.Operation().Actor, &s); err != nil { // now with the hardware facts
+		return err
+	}
 	if _, err := o.metaValues(ctx, run, s); err != nil { // check while nothing is lost yet
 		return err
 	}

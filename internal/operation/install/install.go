@@ -117,6 +117,9 @@ func (o *Operations) checkServerAndConfig(ctx context.Context, s fleet.Server) e
 
 // checkCanStart has the checks that a new install and its dry run share.
 func (o *Operations) checkCanStart(ctx context.Context, s fleet.Server, delivery fleet.Delivery) error {
+	if err := o.checkInstallableInNetwork(ctx, s); err != nil {
+		return err
+	}
 	if err := o.checkServerAndConfig(ctx, s); err != nil {
 		return err
 	}
@@ -156,10 +159,12 @@ func (o *Operations) installDefinition() operation.Definition {
 		OnFail:         o.cleanUpInstall,
 		OnCancel:       o.cleanUpInstall,
 		SkippableSteps: o.joinSkipRules(),
-		Precheck:       func(_ context.Context, req operation.Request) error { return o.checkInstallable(req.Server) },
-		CheckRights:    o.checkMayOverwrite,
-		RetryPoint:     o.installRetryPoint,
-		WritesImage:    true,
+		Precheck: func(ctx context.Context, req operation.Request) error {
+			return o.checkInstallableInNetwork(ctx, req.Server)
+		},
+		CheckRights: o.checkMayOverwrite,
+		RetryPoint:  o.installRetryPoint,
+		WritesImage: true,
 	}
 }
 
@@ -284,6 +289,9 @@ func (o *Operations) prepareInstall(ctx context.Context, run *workflow.Run, s fl
 		return err
 	}
 	if err := o.checkNoLiveNode(ctx, s); err != nil {
+		return err
+	}
+	if err := o.joinNetwork(ctx, run, &s, driver); err != nil {
 		return err
 	}
 

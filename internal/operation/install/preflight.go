@@ -17,6 +17,9 @@ func (o *Operations) Preflight(ctx context.Context, s fleet.Server) (imageReady 
 	if err := o.checkServerAndConfig(ctx, s); err != nil {
 		return false, err
 	}
+	if _, err := o.PrivateNetwork().Required(ctx, s.Assignment.ClusterID); err != nil { // it may have lost its network
+		return false, err
+	}
 	if err := o.checkTalosVersion(ctx, s, false); err != nil {
 		return false, err
 	}

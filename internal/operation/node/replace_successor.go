@@ -89,12 +89,18 @@ func (o *Operations) assignSuccessor(ctx context.Context, run *workflow.Run) err
 	}
 	if state.InstallHeld { // the install has chosen the disk since
 		state.Replacement.Assignment.InstallDisk = s.Assignment.InstallDisk
+		state.Replacement.Assignment.PrivateIP = cmp.Or(state.Replacement.Assignment.PrivateIP, s.Assignment.PrivateIP)
 		state.Replacement.Assignment.Hostname = cmp.Or(state.Replacement.Assignment.Hostname, s.Name)
 	}
 	if err := manage.AssignReplacement(ctx, o.layers, run.Operation().Actor, s.ID, state.Replacement); err != nil {
 		return err
 	}
 	s.Assignment = state.Replacement.Assignment
+	if state.InstallHeld && !s.IsNode() { // the assignment has overwritten the network settings that the install saved
+		if _, err := o.PrivateNetwork().Join(ctx, run.Operation().Actor, &s); err != nil {
+			return err
+		}
+	}
 	run.Log(ctx, "%s is assigned as a %s, node name %s", s.Name, s.Assignment.Role, s.Hostname())
 	return nil
 }
