@@ -108,7 +108,11 @@ func ciliumValues(_ string, f Facts) table {
 		"k8sServiceHost":       "localhost", // KubePrism
 		"k8sServicePort":       7445,
 		"MTU":                  f.MTU,
-		"operator":             table{"replicas": 1},    // a second one cannot run in a single-node cluster
 		"hubble":               table{"enabled": false}, // every rendering would generate a new CA
+		"rollOutCiliumPods":    true,                    // or changed values would wait for the next reboot
+		"operator": table{
+			"replicas":    1, // a second one cannot run in a single-node cluster
+			"rollOutPods": true,
+		},
 	}
 }

@@ -65,8 +65,8 @@ func TestRenderReturnsOnlyInstallableObjectsInOrder(t *testing.T) {
 func TestUserValuesOverrideBuiltinAndChartValues(t *testing.T) {
 	f := template(configMap + "data: [{{ toJson .Values }}, {{ .Release.Namespace }}, {{ .Capabilities.KubeVersion }}]")
 	f["values.yaml"] = "v: {a: chart, b: chart, c: chart, d: chart}"
-	r := newRelease("v: {c: user, d: null}")
-	r.Defaults = map[string]any{"v": map[string]string{"b": "builtin", "c": "builtin", "d": "builtin"}}
+	r := newRelease("v: {c: user, d: null, e: null}")
+	r.Defaults = map[string]any{"v": map[string]string{"b": "builtin", "c": "builtin", "e": "builtin"}}
 	exported, err := r.HelmValues()
 	if err != nil {
 		t.Fatal(err)

@@ -72,7 +72,22 @@ func (r Release) mergedValues() (map[string]any, error) {
 	if err := json.Unmarshal(data, &defaults); err != nil {
 		return nil, err
 	}
+	dropNulled(defaults, overrides)
 	return loader.MergeMaps(defaults, overrides), nil
+}
+
+// dropNulled lets null remove a built-in value. Helm would keep the key, so a node selector would still apply.
+func dropNulled(defaults, overrides map[string]any) {
+	for key, builtin := range defaults {
+		override, isSet := overrides[key]
+		if isSet && override == nil {
+			delete(defaults, key)
+			delete(overrides, key)
+		}
+		nestedDefaults, _ := builtin.(map[string]any)
+		nestedOverrides, _ := override.(map[string]any)
+		dropNulled(nestedDefaults, nestedOverrides)
+	}
 }
 
 // schemaViolations lists the values that a chart's schema rejects. It skips a schema that is missing, invalid, or

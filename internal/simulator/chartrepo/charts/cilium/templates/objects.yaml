@@ -1,4 +1,15 @@
 apiVersion: v1
+kind: Namespace
+metadata:
+  name: cilium-secrets
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: cilium-tlsinterception-secrets
+  namespace: cilium-secrets
+---
+apiVersion: v1
 kind: ConfigMap
 metadata:
   name: cilium-config
