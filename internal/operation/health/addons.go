@@ -11,8 +11,10 @@ import (
 	"github.com/talos-manager/talos-manager/internal/remote/kube"
 )
 
-// addonGrace is the time that a pod gets to pull its image and start.
-const addonGrace = 3 * time.Minute
+const (
+	addonGrace    = 3 * time.Minute // for a pod to pull its image and start
+	minAddonGrace = 5 * time.Second // with a simulator's fast clock, because Kubernetes reports whole seconds
+)
 
 // addonCheck is the part of a ClusterReport that covers add-ons.
 type addonCheck struct {
@@ -36,7 +38,7 @@ func checkAddons(ctx context.Context, r *operation.Runner, c fleet.Cluster, repo
 	}
 
 	var result addonCheck
-	deadline := r.Now().Add(-r.PacedTimeout(addonGrace))
+	deadline := r.Now().Add(-max(r.PacedTimeout(addonGrace), minAddonGrace))
 	for _, a := range addons {
 		status, isChecked := statuses[a.Name]
 		problems := lists.Filter(status.Problems, func(p kube.WorkloadProblem) bool {
