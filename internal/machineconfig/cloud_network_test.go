@@ -2,6 +2,7 @@ package machineconfig
 
 import (
 	"fmt"
+	"net/netip"
 	"testing"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -55,6 +56,51 @@ func TestCloudNetworkPatchesAddOnlyWhatIsMissing(t *testing.T) {
 		got := fmt.Sprintf("default DHCP %v, %v, kubelet %v, etcd %v", config.RunDefaultDHCPOperators(), cards, config.K8sNodeConfig().NodeIP().ValidSubnets(), etcd)
 		if got != c.want {
 			t.Errorf("Talos %s:\n got %s\nwant %s", c.talos, got, c.want)
+		}
+	}
+}
+
+func TestFlannelUsesTheNetworkUnlessTheUserChoseOtherwise(t *testing.T) {
+	const (
+		document = "apiVersion: v1alpha1\nkind: KubeFlannelCNIConfig\n"
+		private  = "[--iface-can-reach=10.1.0.1]"
+	)
+	cache := NewCache(1 << 20)
+	for _, c := range []struct{ talos, own, want string }{
+		{"v1.6.8", "", private},
+		{olderTalos, "", private},
+		{newerTalos, "", private},
+		{olderTalos, "cluster: {network: {cni: {name: none}}}", "no Flannel"},
+		{newerTalos, document + "$patch: delete", "no Flannel"},
+		{newerTalos, document + "extraArgs: [--iface=eth0]", "[--iface=eth0]"},
+	} {
+		in := newInput(t, c.talos, DefaultKubernetesFor(c.talos), fleet.ControlPlane, Patch{"own", c.own})
+		before, err := cache.Render(in)
+		if err != nil {
+			t.Fatal(err)
+		}
+		added, err := FlannelPatches(in, before, netip.MustParsePrefix("10.1.0.0/16"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, p := range added {
+			in.Patches = append(in.Patches, Patch{p.Name, p.Text})
+		}
+		after, err := cache.Render(in)
+		if err != nil {
+			t.Fatal(err)
+		}
+		config, err := loadConfig(after)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		got := "no Flannel"
+		if flannel := config.K8sFlannelCNIConfig(); flannel != nil {
+			got = fmt.Sprint(flannel.ExtraArgs())
+		}
+		if got != c.want {
+			t.Errorf("Talos %s with %q: got %s, want %s", c.talos, c.own, got, c.want)
 		}
 	}
 }

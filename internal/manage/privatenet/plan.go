@@ -38,10 +38,18 @@ func (j Joiner) Plan(ctx context.Context, s fleet.Server) (p Plan, err error) {
 	default:
 		err = j.planDedicatedServer(ctx, &p, s, configured.Addresses)
 	}
-	if fleet.KindOf(err) == fleet.Refused && configured.KubeSpan { // the tunnel leads to private addresses, too
+	if fleet.KindOf(err) == fleet.Refused && j.allUseKubeSpan(ctx, p.cluster) {
 		return Plan{cluster: p.cluster}, nil
 	}
 	return p, err
+}
+
+// allUseKubeSpan reports whether a tunnel leads to the private addresses of all members.
+func (j Joiner) allUseKubeSpan(ctx context.Context, c cluster) bool {
+	return !slices.ContainsFunc(c.members, func(s fleet.Server) bool {
+		n, err := j.configuredNetwork(ctx, s)
+		return err != nil || !n.KubeSpan
+	})
 }
 
 func (p *Plan) refuse(s fleet.Server, reason fleet.Message) *fleet.Error {
