@@ -48,7 +48,7 @@ const recipesWithoutPorts = `
 	control-plane-workloads cpu-governor custom-ca disk-encryption-rotation disk-encryption ephemeral-disk
 	extension-service-config harbor-mirror hostname kernel-logs manager-logs manager-mirror no-kube-proxy node-labels node-taints
 	nvidia-default-runtime nvidia-fabric-manager nvidia-open nvidia-proprietary openebs-localpv
-	pause-image raid-array rbac registry-auth registry-mirrors service-logs static-address sysctls system-extensions`
+	kubelet-certificates pause-image raid-array rbac registry-auth registry-mirrors service-logs static-address sysctls system-extensions`
 
 func TestEveryRecipeWorksWithTheFirewallOn(t *testing.T) {
 	t.Parallel()

@@ -155,6 +155,10 @@ func kubernetesCases() []recipeCase {
 			_, isExcluded := k.K8sNodeConfig().Labels()["node.kubernetes.io/exclude-from-external-load-balancers"]
 			k.expect(!isTainted && !isExcluded, "tainted: %t, excluded from load balancers: %t", isTainted, isExcluded)
 		}},
+		{"kubelet-certificates", "requested", nil, func(k checker) {
+			args := k.K8sKubeletConfig().ExtraArgs()
+			k.expect(slices.Equal(args["rotate-server-certificates"], []string{"true"}), "kubelet arguments %v", args)
+		}},
 		{"cni-none", "no Flannel", nil, func(k checker) {
 			k.expect(k.K8sFlannelCNIConfig() == nil, "there is Flannel")
 			k.expect(!k.alone || k.role == fleet.Worker || k.K8sProxyConfig().Enabled(), "there is no kube-proxy either")
