@@ -42,7 +42,7 @@ func TestOneYesMakesAClusterOfNewServersAtTheSumThatWasShown(t *testing.T) {
 	p := l.get(t, wizard.linkWithText(t, "Create Cloud servers…"), http.StatusOK)
 	p.assertText(t, "4 vCPUs, 8 GB memory, 160 GB disk", "35.99", "Reported sold out in fsn1")
 
-	p = l.submit(t, p, createPath, oneValue("name", "shop"), http.StatusUnprocessableEntity)
+	p = l.submit(t, p, createPath, withoutProduction(oneValue("name", "shop")), http.StatusUnprocessableEntity)
 	p.assertFieldError(t, "order-type", "Choose a type")
 	p = l.submit(t, p, createPath, url.Values{"type": {"cx23"}, "location": {"fsn1", "ash"}}, http.StatusUnprocessableEntity)
 	p.assertFieldError(t, "order-location", "not sold in")
@@ -79,10 +79,11 @@ func TestAClusterShowsItsBalancerAndNetwork(t *testing.T) {
 	fill := url.Values{"type": {"cpx32"}, "loadBalancer": {"front"}, "cloudNetwork": {"back"}}
 	form := l.get(t, createPath, http.StatusOK)
 	form.assertText(t, "front (")
-	l.submit(t, form, createPath, oneValue("type", "cpx32"), http.StatusOK).assertText(t, "The endpoint is a single point of failure")
+	plain := l.submit(t, form, createPath, withoutProduction(oneValue("type", "cpx32")), http.StatusOK)
+	plain.assertText(t, "The endpoint is a single point of failure")
 	quote := l.submit(t, form, createPath, fill, http.StatusOK)
 	quote.assertNoText(t, "single point of failure")
-	l.submit(t, quote, createPath, nil, http.StatusOK)
+	l.submit(t, quote, createPath, oneValue("shareToken", "true"), http.StatusOK)
 	l.get(t, "/clusters/prod", http.StatusOK).assertText(t, "Load balancer front", "not checked yet", "Private network back", "in eu-central")
 }
 

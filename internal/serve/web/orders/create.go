@@ -105,7 +105,7 @@ func (s *Site) loadBalancerOptions(ctx context.Context, accountID string) (optio
 	for _, b := range balancers {
 		options = append(options, page.Option{Value: b.Name, Name: b.Name + " (" + b.Address + ")"})
 	}
-	return options, "For the Kubernetes API. Create it at Hetzner first, with a TCP service to port 6443."
+	return options, "Used instead of a new one. It needs a TCP service to port 6443."
 }
 
 // proposeServers returns the form's first values: the cluster's unfilled orders, a worker like one of its Cloud servers,
@@ -168,6 +168,9 @@ func parseNewServers(form url.Values) (n client.NewServers, err error) {
 	if n.Workers, err = parseCount(form, "workers"); err != nil {
 		return n, err
 	}
+	if n.NewCluster != nil {
+		parseSetup(form, &n)
+	}
 	switch total := n.ControlPlanes + n.Workers; {
 	case n.NewCluster != nil && n.ControlPlanes == 0:
 		return n, page.AtField("controlPlanes", fleet.Errorf(fleet.Invalid, "a new cluster needs a control plane"))
@@ -199,6 +202,11 @@ func (s *Site) loadQuotePage(r *http.Request) (page.View, error) {
 	}
 	if q.NewCluster {
 		form.Title = "Create cluster " + q.Cluster + " with " + servers
+	}
+	if n.CreateLoadBalancer {
+		form.Summary = fmt.Sprintf("At current prices, project %s is billed %s per month for %s and a load balancer.",
+			q.Account, fleet.Price(q.Monthly), servers)
+		form.Button = "Order for " + formatNet(q.Monthly) + " per month"
 	}
 	return createView(form, quotePage(form, n, q, choicesOf(r.PostForm)), createCommands(n, q)...), nil
 }
@@ -262,6 +270,10 @@ func (s *Site) CreateServers(w http.ResponseWriter, r *http.Request) error {
 		return s.RedirectStarted(w, r, s.runningOrderURL(ctx, n), "This form was already submitted, or has expired. Nothing new was ordered.")
 	}
 
+	if lacksTokenConsent(n) {
+		const why = "Nothing was ordered. Allow the API token in the cluster, or go back and deselect the add-ons that need it."
+		return s.previewAgain(w, r, page.CreateServersPath, why)
+	}
 	n.Agreed = parseNet(r.PostForm.Get(shownField))
 	ordered, err := s.Cloud.Create(ctx, access.Actor(ctx), n)
 	switch {

@@ -30,7 +30,7 @@ const (
 // choicesOf returns the fields of a form without those that its preview adds.
 func choicesOf(form url.Values) url.Values {
 	form = maps.Clone(form)
-	for _, name := range []string{"form", shownField, confirmField, page.OnceName} {
+	for _, name := range []string{"form", shownField, confirmField, shareTokenField, page.OnceName} {
 		form.Del(name)
 	}
 	return form
