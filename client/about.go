@@ -13,6 +13,8 @@ type Version struct {
 	Commit     string `json:"commit,omitempty" doc:"commit that it was built from, hex"`
 	Talos      string `json:"talos" doc:"newest supported Talos version; the default for new clusters"`
 	Kubernetes string `json:"kubernetes" doc:"default Kubernetes version for new clusters"`
+
+	ClusterSetup bool `json:"clusterSetup,omitempty" doc:"it supports add-ons, and the field setup of a new cluster"`
 }
 
 // SSHKey is the public key that the manager uses to log in to rescue systems.

@@ -10,7 +10,7 @@ type AssignRequest struct {
 	Cluster    string       `json:"cluster,omitempty" doc:"existing cluster, by name or id"`
 	NewCluster *NewCluster  `json:"newCluster,omitempty" doc:"cluster to create, without secrets; its endpoint defaults to its load balancer, else to the first control plane"`
 	Servers    []ServerRole `json:"servers" minItems:"1" doc:"assigned in this order"`
-	DryRun     bool         `json:"dryRun,omitempty" doc:"only return the endpoint, roles, node names and addresses; cluster settings and machine configs are not validated"`
+	DryRun     bool         `json:"dryRun,omitempty" doc:"only return the endpoint, roles, node names and addresses; the servers' machine configs are not validated"`
 }
 
 // ServerRole is a server with the role that it should get.
@@ -24,6 +24,9 @@ type AssignResult struct {
 	Cluster  Ref              `json:"cluster" doc:"in a dry run, a new cluster has no id"`
 	Endpoint string           `json:"endpoint" doc:"Kubernetes API endpoint"`
 	Servers  []AssignedServer `json:"servers" doc:"in the order of the request"`
+
+	Notes        []string `json:"notes,omitempty" doc:"notes on the new cluster's setup"`
+	TokenWarning string   `json:"tokenWarning,omitempty" doc:"set if the new cluster's add-ons require shareToken"`
 }
 
 // AssignedServer is the result of AssignServers for one server.

@@ -25,6 +25,7 @@ func TestExamples(t *testing.T) {
 		testCIExample(u)
 	})
 	t.Run("bare-metal", testBareMetalExample)
+	t.Run("production", testProductionExample)
 }
 
 func testCloudExample(u *newUser) {
@@ -35,9 +36,7 @@ func testCloudExample(u *newUser) {
 	u.expect(`until [ "$(kubectl get nodes -l tier=web | grep -c ' Ready')" = 2 ]; do sleep 1; done`, 0)
 	u.expect(`while [ -n "$(talos-manager operation list --state active -o name)" ]; do sleep 1; done`, 0)
 	u.expectReadyNodes("prod-control-plane-1", "prod-worker-1", "prod-web-1", "prod-web-2")
-	if ordered := len(u.lab.sim.Cloud.Ledger(u.lab.token)); ordered != 4 {
-		u.t.Errorf("%d servers were ordered, want 4", ordered)
-	}
+	u.expectOrdered(4)
 	u.expect("talos-manager plan -f fleet --exit-code", 0)
 }
 

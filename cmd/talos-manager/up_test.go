@@ -120,7 +120,8 @@ func TestTheFirstPageLeadsToKubectl(t *testing.T) {
 	u.expectInstalls(2)
 
 	u.expect("talos-manager up second --yes", 4, "no servers are available")
-	u.reply("Location [fsn1]", "mars", "Location", "", "Server type", "cpx32", "Number of servers in cluster second [2]", "", "Create 2 servers for 71.98 EUR net", "n")
+	u.reply("Location [fsn1]", "mars", "Location", "", "Server type", "cpx32", "Number of servers in cluster second [2]", "",
+		"Use the production setup?", "n", "Create 2 servers for 71.98 EUR net", "n")
 	u.expect("talos-manager up second", 2, `"mars" is not in the list`, "cpx32 4 amd64 8 GB 160 GB 35.99 EUR", "nothing was done")
 	u.expect("talos-manager up second --servers worker-1 --yes", 6, "it belongs to cluster first")
 

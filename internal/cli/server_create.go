@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 
 	"github.com/spf13/cobra"
 
@@ -70,7 +69,7 @@ func (f *createCommand) run(ctx context.Context, c *client.Client, _ []string) e
 		if err := f.show(q, func(t *term.Table) { writeServersQuote(t, q) }); err != nil {
 			return err
 		}
-		return f.checkMaxMonthly(q)
+		return term.CheckMaxMonthly(fleet.Price(q.Monthly), f.maxMonthly)
 	}
 
 	if err := f.confirm(ctx, q); err != nil {
@@ -88,8 +87,8 @@ func (f *createCommand) completeRequest() error {
 	if f.request.Type == "" {
 		return &term.UsageError{Text: "server create: --type is missing", Hint: "to list the types: talos-manager server types"}
 	}
-	if limit, err := strconv.ParseFloat(f.maxMonthly, 64); f.maxMonthly != "" && (err != nil || !(limit > 0)) {
-		return &term.UsageError{Text: fmt.Sprintf("server create: --max-monthly %q is not an amount", f.maxMonthly), Hint: "use a number, such as 120 or 107.97"}
+	if err := term.ValidateMaxMonthly("server create", f.maxMonthly); err != nil {
+		return err
 	}
 	switch f.role {
 	case client.ControlPlane:
@@ -102,13 +101,6 @@ func (f *createCommand) completeRequest() error {
 	return nil
 }
 
-func (f *createCommand) checkMaxMonthly(q client.Quote) error {
-	if f.maxMonthly == "" || !fleet.Price(q.Monthly).Exceeds(fleet.Price{Net: f.maxMonthly, Currency: q.Monthly.Currency}) {
-		return nil
-	}
-	return fleet.Errorf(fleet.Refused, "%s %s net per month exceeds --max-monthly %s: nothing was ordered", q.Monthly.Net, q.Monthly.Currency, f.maxMonthly)
-}
-
 // confirm names the sum, also with --yes, and asks.
 func (f *createCommand) confirm(ctx context.Context, q client.Quote) error {
 	t := term.NewTable(f.Err)
@@ -116,7 +108,7 @@ func (f *createCommand) confirm(ctx context.Context, q client.Quote) error {
 	if err := t.Flush(); err != nil {
 		return err
 	}
-	if err := f.checkMaxMonthly(q); err != nil || f.confirmed {
+	if err := term.CheckMaxMonthly(fleet.Price(q.Monthly), f.maxMonthly); err != nil || f.confirmed {
 		return err
 	}
 	if !f.IsInteractive() {

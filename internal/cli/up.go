@@ -13,11 +13,16 @@ import (
 
 func (p *program) upCommand() *cobra.Command {
 	var flags up.Flags
+	var patches []string
 	cmd := &cobra.Command{
 		Use: "up [CLUSTER]", Short: "Create a cluster on new or existing servers, with a kubeconfig",
 		Long: `Create a cluster on new Cloud servers or your existing Hetzner servers, and add it to your kubeconfig. The
 command prompts for missing values, and shows its plan and cost before it orders or restarts any server. CLUSTER
 defaults to the manager's only cluster, or to a new one named "first".
+
+--production adds a private network, an API load balancer, the firewall, and add-ons for load balancers, volumes and
+metrics. Each part has its own flag, which also switches it off. Two add-ons need the project's API token in the
+cluster: allow that at the prompt, or with --share-token. These flags, versions and patches apply only to a new cluster.
 
 It uses the manager from --url or the current context. If there is none, it starts one in the background, reachable only
 from the local machine.
@@ -29,7 +34,8 @@ reached, --type, --location and --count replace the unfilled orders.
 Without a terminal, use flags. --yes never deletes data: that requires --answer with the disk's serial number, or
 --disk-policy. If an install still needs input, the exit code is 11. --yes orders servers only together with --type.`,
 		Example: `  talos-manager up
-  talos-manager up prod --type cpx32 --location fsn1 --count 5
+  talos-manager up prod --type cpx32 --location fsn1 --count 5 --production
+  talos-manager up lab --type cx23 --location fsn1 --count 1 --cni cilium --patch @tune.yaml --dry-run
   HCLOUD_TOKEN=$(cat token) talos-manager up prod --servers cp-1,worker-1 --yes
   talos-manager up prod --user '#ws+abc' --password-stdin --servers all --answer smallest --answer db-1=S675NX1T364492 --yes < password`,
 		Args: expectArgs("[CLUSTER]"), ValidArgsFunction: p.completeArgs(clusterNames, false),
@@ -38,8 +44,8 @@ Without a terminal, use flags. --yes never deletes data: that requires --answer 
 			if len(args) > 0 {
 				cluster = args[0]
 			}
-			if flags.NamesFirewall = cmd.Flags().Changed("firewall"); !flags.NamesFirewall {
-				flags.Firewall = p.IsInteractive() && !flags.Yes // only a person who sees the proposal gets it
+			if err := p.readSetupFlags(cmd, &flags.Setup, patches); err != nil {
+				return err
 			}
 			if cmd.Flags().Changed("count") && flags.Cloud.Count < 1 {
 				return &term.UsageError{Text: "up: --count must be at least 1", Hint: "it is the total number of servers in the cluster"}
@@ -48,6 +54,7 @@ Without a terminal, use flags. --yes never deletes data: that requires --answer 
 		},
 	}
 	addUpFlags(cmd, &flags)
+	addSetupFlags(cmd, &flags.Setup, &patches)
 	p.completeFlag(cmd, "servers", serverNames)
 	p.completeFlag(cmd, "control-planes", serverNames)
 	p.completeFlag(cmd, "type", serverTypeNames(&flags.Cloud.Account))
@@ -69,7 +76,8 @@ func addUpFlags(cmd *cobra.Command, o *up.Flags) {
 	f.StringVar(&o.Cloud.Account, "account", "", "Cloud project to bill, if the manager has several")
 	f.StringArrayVar(&o.Answers, "answer", nil, "answer to an install prompt: smallest (blank disk), hide (old systems on other disks), or SERVER=SERIAL, which selects and erases that disk")
 	f.StringVar(&o.DiskPolicy, "disk-policy", "", "what new installs overwrite without confirmation: clean-only, wipe-ours or wipe-all")
-	f.BoolVar(&o.Firewall, "firewall", false, "enable a new cluster's firewall, which closes unneeded ports; the default at the prompt, but not with --yes")
+	f.BoolVar(&o.DryRun, "dry-run", false, "only validate and show the plan and its cost")
+	f.StringVar(&o.MaxMonthly, "max-monthly", "", "order nothing if the added net monthly cost exceeds this")
 	f.BoolVarP(&o.Yes, "yes", "y", false, "restart servers, and order those of --type, without confirmation")
 	f.DurationVar(&o.Timeout, "timeout", 0, "exit with 8 after this time, while the installs continue; default: no limit")
 	completeFlagValues(cmd, "disk-policy", client.CleanOnly, client.WipeOurs, client.WipeAll)

@@ -21,7 +21,13 @@ func TaintingRules(s *Server, rules []Rule) []Rule {
 	return lists.Filter(rules, func(r Rule) bool { return !r.Off && len(r.Taints) > 0 && r.MayMatch(s) })
 }
 
+// Recipes that a new cluster's setup applies. Each has one patch, of the same name.
+const (
+	RecipeNoCNI            = "cni-none"
+	RecipeControlPlanePods = "control-plane-workloads"
+)
+
 // ControlPlanePodsCommand returns the command that lets a cluster's control planes run ordinary pods.
 func ControlPlanePodsCommand(cluster string) Remedy {
-	return Command("recipe apply", "control-plane-workloads", "--layer", "cluster/"+cluster)
+	return Command("recipe apply", RecipeControlPlanePods, "--layer", "cluster/"+cluster)
 }

@@ -2,6 +2,7 @@ package term
 
 import (
 	"fmt"
+	"strconv"
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
@@ -24,4 +25,24 @@ func DescribeReplaced(orders []client.Order) string {
 	}
 	names := lists.Map(orders, func(o client.Order) string { return fmt.Sprintf("%s (%s in %s)", o.Name, o.Type, o.Location) })
 	return "This cancels " + fleet.FormatCount(len(orders), "unfilled order") + ": " + SummarizeNames(names) + "."
+}
+
+// ValidateMaxMonthly refuses a value of --max-monthly that is not an amount.
+func ValidateMaxMonthly(command, limit string) error {
+	if amount, err := strconv.ParseFloat(limit, 64); limit == "" || err == nil && amount > 0 {
+		return nil
+	}
+	return &UsageError{
+		Text: fmt.Sprintf("%s: --max-monthly %q is not an amount", command, limit),
+		Hint: "use a number, such as 120 or 107.97",
+	}
+}
+
+// CheckMaxMonthly refuses a cost above the value of --max-monthly, unless that is empty.
+func CheckMaxMonthly(cost fleet.Price, limit string) error {
+	if limit == "" || !cost.Exceeds(fleet.Price{Net: limit, Currency: cost.Currency}) {
+		return nil
+	}
+	return fleet.Errorf(fleet.Refused, "%s %s net per month exceeds --max-monthly %s: nothing was ordered",
+		cost.Rounded().Net, cost.Currency, limit)
 }

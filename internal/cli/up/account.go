@@ -7,6 +7,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/lists"
+	"github.com/talos-manager/talos-manager/internal/cli/clierr"
 	"github.com/talos-manager/talos-manager/internal/cli/creds"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -91,11 +92,11 @@ func (u *upRun) ensureAccount(ctx context.Context) error {
 		return err
 	}
 
-	n, err := u.askForAccount(ctx)
-	if err != nil {
-		return err
+	if u.flags.DryRun && u.temporary.dir == "" {
+		return fleet.Errorf(fleet.Refused, "up: the manager has no account, and --dry-run does not store one").
+			WithHint("add it first: %s", fleet.Command("account add", "", "--name", "cloud"))
 	}
-	a, err := u.client.AddAccount(ctx, n)
+	a, err := u.addAccount(ctx)
 	if err != nil {
 		return err
 	}
@@ -103,6 +104,24 @@ func (u *upRun) ensureAccount(ctx context.Context) error {
 		u.Notef("warning: account %s: %s", a.Name, term.StripControlChars(a.Problem))
 	}
 	return nil
+}
+
+// addAccount prompts again if a typed token is rejected. It does not repeat a Robot login, because three failed ones
+// block this address for ten minutes.
+func (u *upRun) addAccount(ctx context.Context) (client.Account, error) {
+	for {
+		n, err := u.askForAccount(ctx)
+		if err != nil {
+			return client.Account{}, err
+		}
+		a, err := u.client.AddAccount(ctx, n)
+		isTypedToken := u.givenAccount().Provider == "" && n.Provider == client.HetznerCloud
+		isRejected := clierr.HasKind(err, client.Unauthorized) || clierr.HasKind(err, client.Invalid)
+		if !isTypedToken || !isRejected {
+			return a, err
+		}
+		u.NoteWrapped(err.Error() + ". Try again, or press Ctrl-C to exit.")
+	}
 }
 
 func (u *upRun) askForAccount(ctx context.Context) (n client.NewAccount, err error) {

@@ -15,7 +15,8 @@ import (
 func (u *upRun) assignRequest(w upWork) client.AssignRequest {
 	req := client.AssignRequest{Cluster: u.cluster.ID}
 	if u.cluster.ID == "" {
-		req.NewCluster = &client.NewCluster{Name: u.cluster.Name, Endpoint: u.cluster.Endpoint, Firewall: u.flags.Firewall}
+		req.NewCluster = u.flags.Setup.newCluster(u.cluster.Name)
+		req.NewCluster.Endpoint = u.cluster.Endpoint
 	}
 	servers := w.added
 	if w.setsEndpoint {
@@ -29,15 +30,15 @@ func (u *upRun) assignRequest(w upWork) client.AssignRequest {
 	return req
 }
 
-// previewEndpoint sets u.cluster.Endpoint to the endpoint that assign will save.
-func (u *upRun) previewEndpoint(ctx context.Context, w upWork, firstPlane client.Server) error {
-	req := u.assignRequest(w)
+// previewEndpoint sets u.cluster.Endpoint to the endpoint that assign will save. It also validates a new cluster.
+func (u *upRun) previewEndpoint(ctx context.Context, w *upWork, firstPlane client.Server) error {
+	req := u.assignRequest(*w)
 	req.DryRun = true
 	plan, err := u.client.AssignServers(ctx, req)
 	if clierr.IsMissingRoute(err) {
 		plan.Endpoint, err = fleet.EndpointAt(firstPlane.Address()), nil
 	}
-	u.cluster.Endpoint = plan.Endpoint
+	u.cluster.Endpoint, w.preview = plan.Endpoint, plan
 	return err
 }
 

@@ -15,18 +15,18 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 )
 
-// confirm shows what will happen, and asks once.
+// confirm shows what will happen, and asks once. A token in the cluster needs a consent of its own.
 func (u *upRun) confirm(ctx context.Context, w upWork) error {
-	servers := append(serverIDs(w.toInstall()), lists.Map(w.stopped, func(o client.Operation) string { return o.Server.ID })...)
-	note, err := u.findDeliveryNote(ctx, w, servers)
+	plan, err := u.describePlan(ctx, w)
 	if err != nil {
 		return err
 	}
-	if note != "" && u.local != nil { // a server waits in maintenance mode until it gets its config
-		note += " Keep this machine awake until the servers have joined."
+	u.Notef("\n%s\n", term.StripControlChars(plan))
+	if err := u.confirmToken(ctx, w.tokenWarning()); err != nil {
+		return err
 	}
-	u.Notef("\n%s\n", term.StripControlChars(u.describeWork(w, note)))
 
+	servers := w.restartedServers()
 	sum, ordered := w.addedCost()
 	switch {
 	case u.flags.Yes:
@@ -36,9 +36,26 @@ func (u *upRun) confirm(ctx context.Context, w upWork) error {
 	case !u.IsInteractive():
 		return missingConfirmation(ordered > 0)
 	case ordered > 0:
-		return u.ConfirmYes(ctx, fmt.Sprintf("Create %s for %s per month?", fleet.FormatCount(ordered, "server"), sum))
+		what := fleet.FormatCount(ordered, "server")
+		if w.request.CreateLoadBalancer {
+			what += " and a load balancer"
+		}
+		return u.ConfirmYes(ctx, fmt.Sprintf("Create %s for %s per month?", what, sum))
 	}
 	return u.ConfirmYes(ctx, "Install Talos on "+fleet.FormatCount(len(servers)+len(w.toRetry()), "server")+"?")
+}
+
+// restartedServers returns the IDs of the existing servers that get a new or retried install.
+func (w upWork) restartedServers() []string {
+	return append(serverIDs(w.toInstall()), lists.Map(w.stopped, func(o client.Operation) string { return o.Server.ID })...)
+}
+
+func (u *upRun) describePlan(ctx context.Context, w upWork) (string, error) {
+	note, err := u.findDeliveryNote(ctx, w, w.restartedServers())
+	if note != "" && u.local != nil { // a server waits in maintenance mode until it gets its config
+		note += " Keep this machine awake until the servers have joined."
+	}
+	return u.describeWork(w, note), err
 }
 
 // findDeliveryNote returns what it means for safety if a machine config is pushed, or "".
@@ -57,33 +74,28 @@ func (u *upRun) findDeliveryNote(ctx context.Context, w upWork, servers []string
 }
 
 func (u *upRun) describeWork(w upWork, deliveryNote string) string {
-	lines := []string{"Cluster " + u.cluster.Name}
+	lines := planLines{"Cluster " + u.cluster.Name}
 	if u.cluster.ID == "" {
 		lines[0] = "New cluster " + u.cluster.Name
 	}
 	if u.cluster.Endpoint != "" && u.cluster.Endpoint != fleet.PendingEndpoint {
 		lines[0] += ", at " + u.cluster.Endpoint
 	}
-	list := func(title string, names []string) {
-		const indent = 18
-		if text := term.WrapText(strings.Join(names, ", "), term.MaxTextWidth-indent); text != "" {
-			lines = append(lines, fmt.Sprintf("  %-*s%s", indent-2, title, strings.ReplaceAll(text, "\n", "\n"+strings.Repeat(" ", indent))))
-		}
-	}
-	list("control planes", append(namesOf(w.withRole(client.ControlPlane, w.toInstall())), w.quotedNames(client.ControlPlane)...))
-	list("workers", append(namesOf(w.withRole(client.Worker, w.toInstall())), w.quotedNames(client.Worker)...))
+	lines.add("control planes", append(namesOf(w.withRole(client.ControlPlane, w.toInstall())), w.quotedNames(client.ControlPlane)...)...)
+	lines.add("workers", append(namesOf(w.withRole(client.Worker, w.toInstall())), w.quotedNames(client.Worker)...)...)
 	if len(w.quote.Servers) > 0 {
-		list("new servers", append(describeQuote(w.quote), "billed to account "+w.quote.Account))
+		lines.add("new servers", append(describeQuote(w.quote), "billed to account "+w.quote.Account)...)
 	}
-	if u.cluster.ID == "" && u.flags.Firewall {
-		list("firewall", []string{"enabled: allows only the Kubernetes API and required manager and node traffic. To disable it, add --firewall=false"})
+	lines.addResources(w.quote)
+	if u.cluster.ID == "" {
+		lines.addSetup(u.flags.Setup)
 	}
-	list("retry", lists.Map(w.stopped, func(o client.Operation) string {
+	lines.add("retry", lists.Map(w.stopped, func(o client.Operation) string {
 		return fmt.Sprintf("%s (%s at %q)", o.Subject(), o.State, verb.StepTitle(o.Step))
-	}))
+	})...)
 
 	for _, o := range w.toRetry() {
-		list("retry", []string{describeStoppedOrder(o)})
+		lines.add("retry", describeStoppedOrder(o))
 	}
 
 	paragraphs := slices.Concat([]string{term.DescribeReplaced(w.replaced), describeCost(w), w.quote.Limits, u.describeRestarts(w), deliveryNote}, w.quote.Notes)
@@ -93,14 +105,7 @@ func (u *upRun) describeWork(w upWork, deliveryNote string) string {
 	if warning := fleet.SingleEndpointWarning(u.cluster.Name); u.installsBehindOneAddress(w) && !slices.Contains(paragraphs, warning) {
 		paragraphs = append(paragraphs, warning)
 	}
-	if w.countRole(client.ControlPlane) == 2 {
-		paragraphs = append(paragraphs, "Warning: with two control planes, losing either one stops the cluster. Use one or three.")
-	}
-	if w.countRole(client.Worker) == 0 {
-		paragraphs = append(paragraphs, "Warning: the cluster has no worker, and by default control planes do not run your pods. "+
-			"The recipe control-plane-workloads changes that.")
-	}
-	for _, text := range paragraphs {
+	for _, text := range slices.Concat(paragraphs, w.preview.Notes, u.roleWarnings(w)) {
 		if text != "" {
 			lines = append(lines, "", term.WrapText(text, term.MaxTextWidth))
 		}

@@ -30,7 +30,10 @@ func (u *upRun) awaitCluster(ctx context.Context, installs []progress.Operation)
 		defer cancel()
 	}
 
-	if err = u.followInstalls(ctx, installs); err == nil {
+	if err = u.retryFailedAddons(ctx); err == nil { // first, because installs may wait for the CNI
+		err = u.followInstalls(ctx, installs)
+	}
+	if err == nil {
 		err = u.finishFailedOrder(ctx)
 	}
 	if err == nil {
@@ -50,9 +53,15 @@ func (u *upRun) awaitHealth(ctx context.Context) (h client.ClusterHealth, err er
 	if err != nil {
 		return h, err
 	}
+	if u.retriedAddonsAt.After(last) {
+		last = u.retriedAddonsAt
+	}
+
 	noted := false
 	err = wait.Until(ctx, "cluster "+u.cluster.Name+" to be healthy", healthPollInterval, func(ctx context.Context) (bool, error) {
-		if h, err = u.client.ClusterHealth(ctx, u.cluster.ID); err != nil || isComplete(h) || u.Now().Sub(last) > healthTimeout {
+		h, err = u.readHealth(ctx)
+		givesUp := slices.ContainsFunc(u.addons, isFailedAddon) || u.Now().Sub(last) > healthTimeout
+		if err != nil || isComplete(h) || givesUp {
 			return true, err
 		}
 		if !noted {

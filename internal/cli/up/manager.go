@@ -91,6 +91,9 @@ func (u *upRun) connect(ctx context.Context) (err error) {
 		if err := u.checkAnswersForNewManager(); err != nil {
 			return err
 		}
+		if u.flags.DryRun {
+			return u.connectTemporary(ctx)
+		}
 	}
 
 	address := defaultLocalAddress

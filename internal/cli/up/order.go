@@ -190,14 +190,13 @@ func (u *upRun) quoteMissingServers(ctx context.Context, w *upWork) (err error) 
 	}
 
 	n := client.NewServers{Cluster: u.cluster.ID, Account: u.payingAccount(), Type: f.ServerType, Locations: f.Locations}
-	if u.cluster.ID == "" {
-		n.NewCluster = &client.NewCluster{Name: u.cluster.Name, Firewall: u.flags.Firewall}
-	}
 	n.ControlPlanes, n.Workers = w.missingRoles(f.Count, !u.cluster.BootstrappedAt.IsZero())
-	w.quote, err = u.client.QuoteServers(ctx, n)
-	n.Agreed = w.quote.Monthly
 	w.request = n
-	return u.explainMissingRoute(err)
+	u.proposeScheduling(n.Workers)
+	if err := u.quote(ctx, &w.orderWork, u.flags.Setup); err != nil {
+		return err
+	}
+	return u.proposeProduction(ctx, &w.orderWork)
 }
 
 func (u *upRun) payingAccount() string { return cmp.Or(u.flags.Cloud.Account, u.account.ID) }
@@ -306,6 +305,9 @@ func (u *upRun) startOrders(ctx context.Context, w upWork) (op client.Operation,
 		return op, nil
 	}
 
+	if w.request.NewCluster != nil { // the token consent comes after the quote
+		w.request.NewCluster = u.flags.Setup.newCluster(u.cluster.Name)
+	}
 	ordered, err := u.client.CreateServers(ctx, w.request)
 	if err != nil {
 		if !clierr.HasKind(err, client.Refused) && !clierr.HasKind(err, client.Forbidden) && !clierr.HasKind(err, client.Invalid) {

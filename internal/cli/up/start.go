@@ -1,6 +1,7 @@
 package up
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/url"
@@ -24,41 +25,69 @@ type upWork struct {
 	unavailable []client.Server    // members that up never installs
 
 	wasDestroyed bool
-	setsEndpoint bool // the cluster has none, and gets it from this run
+	setsEndpoint bool                // the cluster has none, and gets it from this run
+	preview      client.AssignResult // set with setsEndpoint
 }
 
-// startInstalls asks for what is missing, starts the orders and installs that are left, and returns them with the running ones. It
-// changes no cluster and no server before the confirmation.
-func (u *upRun) startInstalls(ctx context.Context) (installs []progress.Operation, err error) {
+func (w upWork) hasChanges() bool {
+	return len(w.added)+len(w.unstarted)+len(w.stopped)+len(w.quote.Servers)+len(w.toRetry())+len(w.replaced) > 0
+}
+
+func (w upWork) tokenWarning() string { return cmp.Or(w.quote.TokenWarning, w.preview.TokenWarning) }
+
+// planWork asks for what is missing, and checks what is left to do. It changes no cluster and no server.
+func (u *upRun) planWork(ctx context.Context) (upWork, error) {
 	w, err := u.findWork(ctx)
 	if err != nil {
-		return nil, err
+		return w, err
 	}
 	if w.wasDestroyed, err = u.checkDestroyed(ctx); err != nil {
-		return nil, err
+		return w, err
 	}
 	isNew := u.cluster.BootstrappedAt.IsZero() && len(w.unstarted) == w.size()
 	if err := u.findGivenAccount(ctx); err != nil {
 		if isNew || u.flags.addsServers() || len(w.unstarted)+len(w.stopped)+len(w.toRetry()) > 0 {
-			return nil, err
+			return w, err
 		}
 		u.NoteWrapped("note: " + err.Error()) // nothing would use them
 	}
 	if err := u.chooseServersOrOrders(ctx, &w, isNew); err != nil {
-		return nil, err
+		return w, err
 	}
 	for _, s := range filterServers(w.named, func(s client.Server) bool { return containsServer(w.unavailable, s) }) {
 		u.NoteWrapped("Skipped: " + s.Name + ". " + s.Condition.Why)
 	}
 	u.dropUnnamedMembers(&w)
 	if err := u.dropUnwantedRetry(&w); err != nil {
-		return nil, err
+		return w, err
 	}
 	if err := u.resolveAnswers(ctx); err != nil {
-		return nil, err
+		return w, err
 	}
 	u.wantedSize = w.size() + len(w.added) + len(w.quote.Servers)
 
+	if w.hasChanges() {
+		err = u.checkWork(ctx, &w)
+	}
+	return w, err
+}
+
+func (u *upRun) checkWork(ctx context.Context, w *upWork) error {
+	if err := u.checkControlPlanes(ctx, w); err != nil {
+		return err
+	}
+	if err := u.checkNoSecondControlPlane(*w); err != nil {
+		return err
+	}
+	if err := u.checkUnstarted(ctx, w.unstarted); err != nil {
+		return err
+	}
+	cost, _ := w.addedCost()
+	return term.CheckMaxMonthly(cost, u.flags.MaxMonthly)
+}
+
+// startInstalls starts the planned orders and installs after confirmation, and returns them with the running ones.
+func (u *upRun) startInstalls(ctx context.Context, w upWork) (installs []progress.Operation, err error) {
 	for _, id := range w.running {
 		op, err := u.watchFromNow(ctx, id, u.client.Operation)
 		if err != nil {
@@ -66,7 +95,7 @@ func (u *upRun) startInstalls(ctx context.Context) (installs []progress.Operatio
 		}
 		installs = append(installs, op)
 	}
-	if len(w.added)+len(w.unstarted)+len(w.stopped)+len(w.quote.Servers)+len(w.toRetry())+len(w.replaced) > 0 {
+	if w.hasChanges() {
 		started, err := u.confirmAndStartWork(ctx, &w)
 		if installs = append(installs, started...); err != nil {
 			return installs, err
@@ -80,8 +109,9 @@ func (u *upRun) startInstalls(ctx context.Context) (installs []progress.Operatio
 
 // chooseServersOrOrders adds to w either the servers that exist and are chosen, or the quote of new ones.
 func (u *upRun) chooseServersOrOrders(ctx context.Context, w *upWork, isNew bool) (err error) {
-	if !u.flags.Cloud.isSet() {
+	if !u.flags.Cloud.isSet() && !u.createsResources() {
 		if w.serverChoice, err = u.chooseAdditions(ctx, w.members, isNew); !errors.Is(err, errWantsNewServers) {
+			u.proposeScheduling(w.countRole(client.Worker))
 			return err
 		}
 	}
@@ -89,15 +119,6 @@ func (u *upRun) chooseServersOrOrders(ctx context.Context, w *upWork, isNew bool
 }
 
 func (u *upRun) confirmAndStartWork(ctx context.Context, w *upWork) (started []progress.Operation, err error) {
-	if err := u.checkControlPlanes(ctx, w); err != nil {
-		return nil, err
-	}
-	if err := u.checkNoSecondControlPlane(*w); err != nil {
-		return nil, err
-	}
-	if err := u.checkUnstarted(ctx, w.unstarted); err != nil {
-		return nil, err
-	}
 	if err := u.confirm(ctx, *w); err != nil {
 		return nil, err
 	}
@@ -234,7 +255,7 @@ func (u *upRun) checkControlPlanes(ctx context.Context, w *upWork) error {
 	}
 	installsWithoutEndpoint := u.cluster.Endpoint == fleet.PendingEndpoint && len(w.toInstall()) > 0
 	if w.setsEndpoint = u.cluster.ID == "" || installsWithoutEndpoint; w.setsEndpoint {
-		if err := u.previewEndpoint(ctx, *w, planes[0]); err != nil {
+		if err := u.previewEndpoint(ctx, w, planes[0]); err != nil {
 			return err
 		}
 	}

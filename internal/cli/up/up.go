@@ -32,8 +32,9 @@ type Flags struct {
 	Answers                   []string
 	DiskPolicy                string
 	Yes                       bool
-	Firewall                  bool
-	NamesFirewall             bool // --firewall was given, also as false
+	DryRun                    bool
+	MaxMonthly                string
+	Setup                     SetupFlags
 	Timeout                   time.Duration
 }
 
@@ -51,6 +52,12 @@ type upRun struct {
 	wantedSize        int                           // the servers that the cluster has once this run has succeeded
 	account           client.Ref                    // has the given credentials; zero if none were given
 	foreignNodes      map[string]client.ForeignNode // by server ID; set by findForeignNodes
+
+	temporary       temporaryManager // zero unless a dry run has started one
+	managerHasSetup bool             // false for earlier releases
+	askedForToken   bool             // the user has answered the prompt about the token in the cluster
+	addons          []client.Addon   // set by readHealth
+	retriedAddonsAt time.Time
 }
 
 // Run runs up for a cluster. If cluster is "", it takes the manager's only cluster, or creates one.
@@ -59,6 +66,7 @@ func Run(ctx context.Context, env Env, cluster string, flags Flags) error {
 	if err := u.checkFlags(); err != nil {
 		return err
 	}
+	defer u.temporary.remove()
 	return u.run(ctx)
 }
 
@@ -74,7 +82,7 @@ func (u *upRun) checkFlags() (err error) {
 	if u.answers, err = parseInstallAnswers(u.flags.Answers); err != nil {
 		return err
 	}
-	if err := u.checkCloudFlags(); err != nil {
+	if err := cmp.Or(u.checkCloudFlags(), u.resolveSetup(), term.ValidateMaxMonthly("up", u.flags.MaxMonthly)); err != nil {
 		return err
 	}
 	if err := fleet.CheckName("cluster", cmp.Or(u.cluster.Name, defaultClusterName)); err != nil {
@@ -92,7 +100,7 @@ func (u *upRun) checkAnswersForNewManager() error {
 	if !u.flags.addsServers() {
 		problems = append(problems, missingServers())
 	}
-	if !u.flags.Yes {
+	if !u.flags.Yes && !u.flags.DryRun {
 		problems = append(problems, missingConfirmation(u.flags.Cloud.isSet()))
 	}
 	return errors.Join(problems...)
@@ -131,11 +139,18 @@ func (u *upRun) run(ctx context.Context) error {
 		return u.listClusters(clusters)
 	}
 	u.cluster = chooseCluster(clusters.Items, u.cluster.Name)
-	if u.cluster.ID != "" && u.flags.NamesFirewall && u.flags.Firewall != u.cluster.Firewall {
-		return &term.UsageError{Text: "up: --firewall applies only to a new cluster, and " + u.cluster.Name + " already exists", Hint: "omit it, and use firewall enable or firewall disable"}
+	if err := u.checkSetup(ctx); err != nil {
+		return err
 	}
 
-	installs, err := u.startInstalls(ctx)
+	w, err := u.planWork(ctx)
+	if err != nil {
+		return err
+	}
+	if u.flags.DryRun {
+		return u.printDryRun(ctx, w)
+	}
+	installs, err := u.startInstalls(ctx, w)
 	if err != nil {
 		return err
 	}
@@ -193,7 +208,7 @@ func chooseCluster(all []client.Cluster, name string) client.Cluster {
 }
 
 func (u *upRun) listClusters(all client.List[client.Cluster]) error {
-	if u.flags.addsServers() {
+	if s := u.flags.Setup; u.flags.addsServers() || s.wantsResources() || s.hasClusterSetup() {
 		names := lists.Map(all.Items, func(c client.Cluster) string { return c.Name })
 		return &term.UsageError{Text: "up: specify a cluster: " + term.SummarizeNames(names), Hint: u.CommandLineWith("CLUSTER")}
 	}
@@ -226,6 +241,10 @@ func (u *upRun) finish(ctx context.Context, h client.ClusterHealth) (err error) 
 		}
 		fmt.Fprintf(t, "Cluster %s is %s: %s, Kubernetes %s.\n",
 			u.cluster.Name, state, fleet.FormatCount(len(h.Nodes), "node"), term.StripControlChars(h.Kubernetes.Version))
+		if len(u.addons) > 0 && len(h.Kubernetes.Awaits) == 0 {
+			names := lists.Map(u.addons, func(a client.Addon) string { return a.Name })
+			fmt.Fprintf(t, "Its add-ons are ready: %s.\n", term.StripControlChars(strings.Join(names, ", ")))
+		}
 		fmt.Fprintf(t, "  use it\t%s get nodes\n", kubectl)
 		fmt.Fprintf(t, "  open the console\t%s\n", u.client.URL())
 		fmt.Fprintf(t, "  add servers\ttalos-manager up %s %s\n", u.cluster.Name, u.flagsForMoreServers(len(h.Nodes)))
@@ -234,7 +253,7 @@ func (u *upRun) finish(ctx context.Context, h client.ClusterHealth) (err error) 
 		}
 		fmt.Fprintf(t, "  remove it\ttalos-manager down %s\n", u.cluster.Name)
 		if u.local != nil {
-			fmt.Fprintf(t, "  for production\ttalos-manager move USER@SERVER --host NAME\n")
+			fmt.Fprintf(t, "  move the manager\ttalos-manager move USER@SERVER --host NAME\n")
 			fmt.Fprintf(t, "Until then, only this machine has the cluster's keys: back up the data directory.\n")
 		}
 	})
@@ -242,6 +261,9 @@ func (u *upRun) finish(ctx context.Context, h client.ClusterHealth) (err error) 
 
 func (u *upRun) noteWhyNoPodStarts(k client.KubernetesHealth) {
 	if k.SchedulingWarning != "" {
+		if containsAddon(u.addons, client.AddonCloudController) && u.cluster.Servers.Workers == 0 {
+			k.SchedulingWarning = "load balancers have no targets, and " + k.SchedulingWarning
+		}
 		u.Notef("Warning: %s", term.StripControlChars(k.SchedulingWarning))
 	}
 	if len(k.Awaits) > 0 {
