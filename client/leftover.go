@@ -16,7 +16,7 @@ const (
 // Leftover is an orphaned resource: it is billed, and no cluster uses it.
 type Leftover struct {
 	Account  Ref    `json:"account"`
-	Kind     string `json:"kind" enum:"unknown-server,idle-server,volume,floating-ip,primary-ip,load-balancer,snapshot,server,detached-node" doc:"unknown-server: has the manager's label but no order; idle-server: created by the manager, but unassigned; detached-node: the same, but still running as a node; server: an unassigned former node that the manager did not create"`
+	Kind     string `json:"kind" enum:"unknown-server,idle-server,volume,floating-ip,primary-ip,load-balancer,snapshot,server,detached-node,network,certificate" doc:"unknown-server: has the manager's label but no order; idle-server: created by the manager, but unassigned; detached-node: the same, but still running as a node; server: an unassigned former node that the manager did not create"`
 	ID       string `json:"id" doc:"its ID at Hetzner"`
 	Name     string `json:"name"`
 	Detail   string `json:"detail,omitempty" doc:"its type, size or address"`

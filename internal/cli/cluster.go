@@ -169,15 +169,20 @@ func (p *program) clusterEndpoint() *cobra.Command {
 	w := waitFlags{single: true}
 	var dryRun, confirmed bool
 	cmd := &cobra.Command{
-		Use: "endpoint CLUSTER URL", Short: "Change a cluster's Kubernetes API endpoint",
+		Use: "endpoint CLUSTER [URL]", Short: "Change a cluster's Kubernetes API endpoint",
 		Long: `Change a cluster's endpoint on all running nodes, for example to replace a lost server or add a load
 balancer. Nodes do not reboot, but the API servers restart one at a time. If a node is unreachable, run the command
 again later. The change is refused while a node has a staged config or one in try mode. Before Talos 1.14, pod tokens
 become invalid until the pods restart, which requires --invalidate-tokens. In a terminal, type the cluster's name to
 confirm, or pass --yes.`,
-		Example: "  talos-manager cluster endpoint prod https://api.example.com:6443 --wait", Args: expectArgs("CLUSTER", "URL"),
+		Example: "  talos-manager cluster endpoint prod https://api.example.com:6443 --wait\n" +
+			"  talos-manager cluster endpoint prod --create-load-balancer --wait",
+		Args:              endpointArgs,
 		ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			if len(args) == 1 {
+				return p.createLoadBalancer(ctx, c, args, dryRun, w)
+			}
 			e := requestFromFlags[client.ClusterEndpoint](p.cmd)
 			e.Endpoint = args[1]
 			if dryRun {
@@ -194,6 +199,7 @@ confirm, or pass --yes.`,
 		}),
 	}
 	addStructFlags(cmd, client.ClusterEndpoint{})
+	p.addLoadBalancerFlags(cmd)
 	cmd.Flags().BoolVarP(&confirmed, "yes", "y", false, "skip the confirmation prompt")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show what it would do")
 	w.addFlags(cmd)

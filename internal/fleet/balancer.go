@@ -94,6 +94,8 @@ func (c *Cluster) BalancerStatus() BalancerStatus {
 func (c *Cluster) BalancerSummary() string {
 	s := c.BalancerStatus()
 	switch {
+	case c.AwaitsBalancer():
+		return "not created yet"
 	case s.ID == "":
 		return ""
 	case s.Health.Failing():

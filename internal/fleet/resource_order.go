@@ -8,6 +8,10 @@ const (
 	NewNetworkSubnet = "10.0.0.0/20"
 )
 
+// BalancerNote belongs in every prompt that offers an API load balancer.
+const BalancerNote = "The load balancer is public and hides client addresses, " +
+	"so the firewall cannot restrict the Kubernetes API by CIDR."
+
 // Kinds of a ResourceOrder.
 const (
 	NetworkOrder  = "network"
@@ -37,6 +41,14 @@ func (c *Cluster) Awaits(o ResourceOrder) bool {
 		return c.AwaitsNetwork()
 	}
 	return c.AwaitsBalancer()
+}
+
+// LinkedID returns the provider's ID of the cluster's network or load balancer, or "".
+func (c *Cluster) LinkedID(kind string) string {
+	if kind == NetworkOrder {
+		return c.Cloud.Network.ID
+	}
+	return c.Cloud.Balancer.ID
 }
 
 // Link makes the cluster use the resource of an order, which need not exist yet.

@@ -13,7 +13,7 @@ func EndpointAt(address string) string { return "https://" + net.JoinHostPort(ad
 // the first one.
 func (c *Cluster) HasSingleEndpoint(controlPlanes []Server) bool {
 	if c.Endpoint == PendingEndpoint {
-		return c.Cloud.Balancer.Endpoint == ""
+		return c.Cloud.Balancer.Endpoint == "" && !c.AwaitsBalancer()
 	}
 	u, err := url.Parse(c.Endpoint)
 	return err == nil && slices.ContainsFunc(controlPlanes, func(s Server) bool { return s.HasAddress(u.Hostname()) })

@@ -126,6 +126,20 @@ func kubernetesSubnets(c config.Provider) []netip.Prefix {
 	return slices.Concat(c.K8sNetworkConfig().PodCIDRs(), c.K8sNetworkConfig().ServiceCIDRs())
 }
 
+// CheckNoOverlap refuses a machine config whose pod or service subnets overlap the private network.
+func CheckNoOverlap(machineConfig []byte, network netip.Prefix) error {
+	c, err := loadConfig(machineConfig)
+	if err != nil {
+		return err
+	}
+	subnets := kubernetesSubnets(c)
+	if i := slices.IndexFunc(subnets, network.Overlaps); i >= 0 {
+		return fleet.Errorf(fleet.Invalid, "the pod or service subnet %s overlaps the private network %s", subnets[i], network).
+			WithHint("use subnets outside that range")
+	}
+	return nil
+}
+
 func inAnySubnet(a netip.Addr, subnets []netip.Prefix) bool {
 	return slices.ContainsFunc(subnets, func(s netip.Prefix) bool { return s.Contains(a) })
 }

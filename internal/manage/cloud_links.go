@@ -12,6 +12,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
+	"github.com/talos-manager/talos-manager/internal/store"
 )
 
 // LinkCloud sets the load balancer and the network of c. A nil reference changes nothing, and "" means none. It asks the provider
@@ -53,7 +54,9 @@ func (l linker) link(ctx context.Context, c *fleet.Cluster, balancer, network *s
 	return err
 }
 
-func isLinked(ref, name string, link fleet.CloudLink) bool { return ref == name || ref == link.ID }
+func isLinked(ref, name string, link fleet.CloudLink) bool {
+	return ref == name || ref != "" && ref == link.ID
+}
 
 // lookUpLinks returns a function that gives a cluster the load balancer and the network that a change names. It may call the
 // provider, so it runs before locks are taken.
@@ -100,9 +103,13 @@ func (l linker) checkBalancerFits(ctx context.Context, c *fleet.Cluster, b provi
 				WithHint("each cluster needs its own")
 		}
 	}
-	firewall, err := l.m.Store.Firewall(ctx, c.ID)
+	return checkFirewallAllowsBalancer(ctx, l.m.Store, c, b.Name)
+}
+
+func checkFirewallAllowsBalancer(ctx context.Context, s *store.Store, c *fleet.Cluster, name string) error {
+	firewall, err := s.Firewall(ctx, c.ID)
 	if err == nil && firewall.Settings.On && len(firewall.Settings.Kubernetes) > 0 {
-		return fleet.Errorf(fleet.Refused, "the firewall of %s restricts the Kubernetes API by CIDR, and would block load balancer %s", c.Name, b.Name).
+		return fleet.Errorf(fleet.Refused, "the firewall of %s restricts the Kubernetes API by CIDR, and would block load balancer %s", c.Name, name).
 			WithHint("leave it open, protected by certificates: %s", fleet.Command("cluster firewall", c.Name, "on", "--kubernetes-cidr", "everywhere"))
 	}
 	return err

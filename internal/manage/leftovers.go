@@ -73,7 +73,7 @@ func (m *Manager) leftoversOf(ctx context.Context, a fleet.Account) (items []cli
 	if err != nil {
 		return nil, err
 	}
-	resources, err := p.OrphanedResources(ctx, "")
+	resources, err := p.OrphanedResources(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -3,6 +3,7 @@ package manage
 import (
 	"cmp"
 	"context"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -14,26 +15,38 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// OrphanedResources lists the project's billed resources, other than servers, that no cluster uses. If withoutCluster is
-// the ID of a cluster, it answers as if that cluster were already destroyed.
-func (p *Project) OrphanedResources(ctx context.Context, withoutCluster string) ([]provider.Resource, error) {
+// OrphanedResources lists the project's resources, other than servers, that no cluster uses.
+func (p *Project) OrphanedResources(ctx context.Context) ([]provider.Resource, error) {
 	ctx = rights.Unscoped(ctx) // other clusters may use a resource
 	resources, err := p.Driver.Resources(ctx)
 	if err != nil {
 		return nil, err
 	}
-	use, err := p.loadResourceUse(ctx, withoutCluster)
+	use, err := p.loadResourceUse(ctx, "")
 	return slices.DeleteFunc(resources, func(r provider.Resource) bool { return !use.isOrphaned(r) }), err
 }
 
 // resourceUse holds what the records know about the users of a project's resources.
 type resourceUse struct {
-	retired   map[string]bool // provider IDs and addresses of deleted servers and former nodes
-	balancers map[string]bool // the load balancers of clusters, by ID: true if the cluster has servers
+	retired         map[string]bool      // provider IDs and addresses of deleted servers and former nodes
+	linked          map[resourceKey]bool // the load balancers and networks of clusters: true if the cluster has servers
+	linkedElsewhere map[resourceKey]bool // the same, but true for any cluster other than withoutCluster
+	privateIPs      map[string]bool      // of the servers that are not retired
 }
 
+type resourceKey struct {
+	kind provider.ResourceKind
+	id   string
+}
+
+func keyOf(r provider.Resource) resourceKey { return resourceKey{r.Kind, r.ID} }
+
+// loadResourceUse answers as if the cluster with the ID withoutCluster were already destroyed.
 func (p *Project) loadResourceUse(ctx context.Context, withoutCluster string) (resourceUse, error) {
-	use := resourceUse{retired: map[string]bool{}, balancers: map[string]bool{}}
+	use := resourceUse{
+		retired: map[string]bool{}, privateIPs: map[string]bool{},
+		linked: map[resourceKey]bool{}, linkedElsewhere: map[resourceKey]bool{},
+	}
 	orders, err := p.store.Orders(ctx, store.OrderFilter{AccountID: p.Account.ID})
 	if err != nil {
 		return use, err
@@ -53,7 +66,11 @@ func (p *Project) loadResourceUse(ctx context.Context, withoutCluster string) (r
 		}
 		retired := !s.Assignment.Assigned() || s.Assignment.ClusterID == withoutCluster
 		hasServers[s.Assignment.ClusterID] = !retired
-		use.retired[s.Address()] = retired
+		use.retired[s.Address()], use.retired[s.IPv6] = retired, retired
+		if ip := s.Assignment.PrivateIP; ip != "" {
+			use.privateIPs[ip] = use.privateIPs[ip] || !retired
+			use.retired[ip] = !use.privateIPs[ip]
+		}
 		if s.AccountID == p.Account.ID {
 			use.retired[s.ProviderID] = retired
 		}
@@ -61,8 +78,10 @@ func (p *Project) loadResourceUse(ctx context.Context, withoutCluster string) (r
 
 	clusters, err := p.store.Clusters(ctx)
 	for _, c := range clusters {
-		if b := c.Cloud.Balancer; b.AccountID == p.Account.ID {
-			use.balancers[b.ID] = use.balancers[b.ID] || hasServers[c.ID]
+		// Hetzner's IDs are unique across projects, and two accounts may share a project.
+		for _, key := range []resourceKey{{provider.Balancer, c.Cloud.Balancer.ID}, {provider.CloudNetwork, c.Cloud.Network.ID}} {
+			use.linked[key] = use.linked[key] || hasServers[c.ID]
+			use.linkedElsewhere[key] = use.linkedElsewhere[key] || c.ID != withoutCluster
 		}
 	}
 	return use, err
@@ -70,15 +89,27 @@ func (p *Project) loadResourceUse(ctx context.Context, withoutCluster string) (r
 
 func (use resourceUse) isOrphaned(r provider.Resource) bool {
 	switch {
-	case r.Kind == provider.Balancer:
-		if inUse, linked := use.balancers[r.ID]; linked {
+	case r.Kind == provider.Certificate:
+		return len(r.Balancers) == 0
+	case r.Kind == provider.Balancer, r.Kind == provider.CloudNetwork:
+		if inUse, linked := use.linked[keyOf(r)]; linked {
 			return !inUse
 		}
-		return !slices.ContainsFunc(r.Targets, func(target string) bool { return !use.retired[target] })
+		return !use.hasActiveTarget(r)
 	case r.ServerID == "":
 		return r.Kind != provider.Snapshot // users keep snapshots of other servers on purpose
 	}
 	return use.retired[r.ServerID]
+}
+
+func (use resourceUse) hasActiveTarget(r provider.Resource) bool {
+	return slices.ContainsFunc(r.Targets, func(target string) bool {
+		// An unassigned server's record has lost its vSwitch address, but a Service's load balancer still targets it.
+		if ip, err := netip.ParseAddr(target); err == nil && ip.IsPrivate() && r.Labels[provider.ServiceLabel] != "" {
+			return use.privateIPs[target]
+		}
+		return !use.retired[target]
+	})
 }
 
 // ServerResource describes a server as a billed resource. It has no price unless the catalog offers its type.

@@ -18,8 +18,8 @@ import (
 
 // DownFlags are the flags of down.
 type DownFlags struct {
-	Yes, Wipe, KeepRecord, DryRun bool
-	Timeout                       time.Duration
+	Yes, Wipe, KeepRecord, DeleteVolumes, DryRun bool
+	Timeout                                      time.Duration
 }
 
 // downRun is one run of down. The manager does the work in one operation, so a second run only follows it.
@@ -129,6 +129,11 @@ func (d *downRun) rejoin(ctx context.Context, id string) (client.Operation, erro
 		return op.Operation, fleet.Errorf(fleet.Conflict, "operation %s is removing cluster %s with its record", id, d.cluster.Name).
 			WithHint("wait for it, or cancel it: %s", fleet.Command("operation cancel", id))
 	}
+	deletesVolumes := slices.ContainsFunc(op.Steps, func(s client.Step) bool { return s.Name == verb.DeleteVolumesStep })
+	if d.DeleteVolumes && !deletesVolumes {
+		return op.Operation, fleet.Errorf(fleet.Conflict, "operation %s is removing cluster %s, but keeps its volumes", id, d.cluster.Name).
+			WithHint("wait for it, or cancel it: %s", fleet.Command("operation cancel", id))
+	}
 	d.Notef("Cluster %s is already being destroyed: following operation %s.", d.cluster.Name, id)
 	d.saveRemovalNote(d.cluster)
 	return d.follow(ctx, op)
@@ -144,7 +149,10 @@ func (d *downRun) isDone(ctx context.Context) (bool, error) {
 }
 
 func (d *downRun) options() verb.DestroyClusterOptions {
-	return verb.DestroyClusterOptions{Confirmation: verb.Confirmation{Yes: true}, Wipe: d.Wipe, DeleteRecord: !d.KeepRecord}
+	return verb.DestroyClusterOptions{
+		Confirmation: verb.Confirmation{Yes: true}, Wipe: d.Wipe, DeleteRecord: !d.KeepRecord,
+		DeleteLoadBalancers: true, DeleteVolumes: d.DeleteVolumes,
+	}
 }
 
 func (d *downRun) preview(ctx context.Context) (client.OperationPreview, error) {

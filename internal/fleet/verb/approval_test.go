@@ -45,6 +45,7 @@ func TestEveryOperationIsClassifiedForApproval(t *testing.T) {
 		"cluster.firewall":          {"": never},
 		"cluster.order":             {"": never},
 		"cluster.workers.replace":   {"": never}, // it asks a person itself
+		"cluster.load-balance":      {"": never},
 		"cluster.endpoint":          {"": never},
 		"cluster.reboot":            {"": never, quorum: always},
 		"cluster.apply":             {"": never, quorum: always},

@@ -60,6 +60,9 @@ func (o DestroyOptions) LeavesEtcd() bool { return true }
 // DeleteRecordStep is the last step of DestroyCluster if DeleteRecord is set.
 const DeleteRecordStep = "delete the cluster record"
 
+// DeleteVolumesStep is a step of DestroyCluster if DeleteVolumes is set.
+const DeleteVolumesStep = "delete the volumes"
+
 // DestroyCluster deletes the servers that the manager has created for a cluster, and wipes the others on request.
 var DestroyCluster = Verb{
 	Kind: "cluster.destroy", Title: "Destroy", ProgressTitle: "Destroying", Noun: "destruction", Wipes: true,
@@ -70,7 +73,7 @@ var DestroyCluster = Verb{
 		"Deletes the servers that the manager created, and their firewalls. No node is drained.",
 		"Lists the remaining billed resources. By default the cluster record is kept, so you can recreate the cluster.",
 	},
-	Loses: "the cluster: etcd, all pods, and the disks of all servers. Cloud volumes, floating IPs, snapshots and load balancers are kept.",
+	Loses: "the cluster: etcd, all pods, and the disks of all servers. Cloud volumes, floating IPs, snapshots and load balancers are kept by default.",
 	Guards: []string{
 		"A server that the manager did not create is never deleted, and is wiped only on request.",
 		"It is refused if a server is protected at Hetzner, or while a user's operation such as an upgrade is active.",
@@ -88,4 +91,7 @@ type DestroyClusterOptions struct {
 	Confirmation
 	Wipe         bool `json:"wipe,omitempty" doc:"reset and unassign the servers that the manager did not create; they are still billed" label:"Wipe other servers" hint:"Servers that the manager did not create are reset and unassigned. They are still billed." page:"main" loses:"The Talos volumes of the servers that the manager did not create."`
 	DeleteRecord bool `json:"deleteRecord,omitempty" doc:"also delete the cluster record, with its secrets and patches" label:"Delete cluster record" hint:"Backup files are kept." page:"main" loses:"The cluster's secrets, patches and stored etcd snapshots."`
+
+	DeleteLoadBalancers bool `json:"deleteLoadBalancers,omitempty" doc:"also delete the load balancers of Services, and the API load balancer and network that the manager created" label:"Delete load balancers and network" hint:"Only those that the manager or a Service created." loses:"The load balancers and their IP addresses."`
+	DeleteVolumes       bool `json:"deleteVolumes,omitempty" doc:"also delete the cluster's CSI volumes; requires a global administrator" label:"Delete volumes" hint:"Requires a global administrator." loses:"All data on the cluster's CSI volumes."`
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/cluster"
 )
 
 // Operations extends the shared Runner with the operations of this package.
@@ -16,14 +17,15 @@ type Operations struct {
 	*operation.Runner
 	Manager *manage.Manager
 
+	clusters  *cluster.Operations
 	installs  Installs
 	startedAt time.Time
 }
 
 // New registers this package's operations with the runner.
-func New(runner *operation.Runner, m *manage.Manager, installs Installs) *Operations {
-	o := &Operations{Runner: runner, Manager: m, installs: installs, startedAt: runner.Now()}
-	runner.Register(o.orderDefinition())
+func New(runner *operation.Runner, m *manage.Manager, clusters *cluster.Operations, installs Installs) *Operations {
+	o := &Operations{Runner: runner, Manager: m, clusters: clusters, installs: installs, startedAt: runner.Now()}
+	runner.Register(o.orderDefinition(), o.loadBalanceDefinition())
 	runner.Register(o.replaceWorkerDefinition())
 	return o
 }

@@ -52,6 +52,9 @@ func (o *Operations) storeOrders(ctx context.Context, actor string, n client.New
 		if err := o.replaceOrders(ctx, e, actor, q); err != nil {
 			return err
 		}
+		if err := orderResources(ctx, e, q, c.ID); err != nil {
+			return err
+		}
 		for _, b := range q.batches {
 			b.ClusterID, b.AccountID, b.Actor = c.ID, q.accountID, actor
 			added, err := AddOrders(ctx, e, b)

@@ -12,7 +12,8 @@
 //     the record, without a real endpoint.
 //  3. The operation cluster.order processes all unfinished orders of its cluster. It stores each state before the call
 //     that it announces (fleet/server_order.go), and finds the server of a lost answer by the order's name and label
-//     (docs/development/decisions/cloud-servers.md).
+//     (docs/development/decisions/cloud-servers.md). Before the first server, it creates the cluster's network and
+//     API load balancer, if the request had them (resources.go).
 //  4. It records and assigns each server, sets the endpoint of a new cluster, and starts the usual install as its
 //     child.
 //  5. Only operation/node/destroy_order.go deletes a server, by the ID in its order.

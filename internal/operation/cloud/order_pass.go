@@ -30,6 +30,9 @@ type pass struct {
 	preflights map[string]func() (bool, error)             // by account and spec
 	limits     sync.Map                                    // the stopError of a reached limit, by account and type
 	soldOut    sync.Map                                    // the text of a refusal, by account, type and location
+
+	resourcesOnce sync.Once
+	resourcesErr  error
 }
 
 func (o *Operations) newPass(run *workflow.Run) *pass {

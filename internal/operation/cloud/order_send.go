@@ -131,6 +131,9 @@ func (p *pass) tryLocations(ctx context.Context, driver provider.CloudDriver, or
 		if ok, err := p.passesPreflight(ctx, driver, *order, location); err != nil || !ok {
 			return err
 		}
+		if err := p.ensureResources(ctx, *order); err != nil {
+			return err
+		}
 		err = p.send(ctx, driver, order, location)
 		refusal, refused := errors.AsType[*provider.NotCreatedError](err)
 		switch {

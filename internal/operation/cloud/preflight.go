@@ -2,6 +2,7 @@ package cloud
 
 import (
 	"context"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -134,6 +135,11 @@ func (o *Operations) stageNetwork(ctx context.Context, p manage.Purchase, record
 	if err != nil {
 		return err
 	}
+	if p.Cluster.AwaitsNetwork() {
+		if err := machineconfig.CheckNoOverlap(cfg.YAML, netip.MustParsePrefix(fleet.NewNetworkRange)); err != nil {
+			return err
+		}
+	}
 	added, err := machineconfig.CloudNetworkPatches(cfg.Input, cfg.YAML, exampleMAC, subnet)
 	records.SetContents(fleet.ScopeServer, s.ID, fleet.Contents{Patches: added})
 	return err
@@ -141,6 +147,9 @@ func (o *Operations) stageNetwork(ctx context.Context, p manage.Purchase, record
 
 // examplePrivateIP returns an address in the subnet that new servers of the cluster join.
 func examplePrivateIP(ctx context.Context, p manage.Purchase) (string, error) {
+	if p.Cluster.AwaitsNetwork() {
+		return netip.MustParsePrefix(fleet.NewNetworkSubnet).Addr().Next().String(), nil
+	}
 	driver, ok := p.Driver.(provider.NetworkDriver)
 	if !ok {
 		return "", fleet.Errorf(fleet.Invalid, "the provider of account %s has no networks", p.AccountID)

@@ -28,6 +28,7 @@ type quote struct {
 	clusterID string // meaningless for a new cluster
 	batches   []Batch
 	replaced  []fleet.Order
+	resources []fleet.ResourceOrder
 }
 
 // Quote returns what Create would order, and its monthly sum. It changes nothing.
@@ -57,6 +58,9 @@ func (o *Operations) quote(ctx context.Context, n client.NewServers) (q quote, e
 	}
 
 	q = quote{Quote: client.Quote{Account: a.Name, Cluster: c.Name, NewCluster: n.NewCluster != nil}, accountID: a.ID, clusterID: c.ID}
+	if err := o.quoteResources(ctx, &q, &p, n); err != nil {
+		return quote{}, err
+	}
 	if q.replaced, err = o.replacedOrders(ctx, c.ID, n); err != nil {
 		return quote{}, err
 	}
@@ -82,7 +86,7 @@ func (o *Operations) quote(ctx context.Context, n client.NewServers) (q quote, e
 	}
 	q.Seconds = int(math.Ceil((o.Paced(creationTime) + install).Seconds()))
 
-	notes, err := o.controlPlaneNotes(ctx, c, n.ControlPlanes)
+	notes, err := o.controlPlaneNotes(ctx, p.Cluster, n.ControlPlanes)
 	q.Notes = append(q.Notes, notes...)
 	return q, err
 }

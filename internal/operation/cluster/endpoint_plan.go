@@ -1,8 +1,10 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -21,6 +23,21 @@ func (o *Operations) DryRunEndpoint(ctx context.Context, clusterRef string, opti
 	result := operation.DryRunResult{Verb: verb.Endpoint, Name: cluster.Name}
 	result.Question, result.Problem = o.endpointQuestion(ctx, cluster, options)
 	return result, ctx.Err()
+}
+
+// CheckEndpointCanMove refuses what would stop the change to a load balancer that has no address yet.
+func (o *Operations) CheckEndpointCanMove(ctx context.Context, cluster fleet.Cluster, invalidateTokens bool) error {
+	nodes, err := o.fetchSettledConfigs(ctx, cluster)
+	if err != nil {
+		return err
+	}
+	i := slices.IndexFunc(nodes, func(n nodeConfig) bool { return n.err == nil && n.server.Assignment.Role == fleet.ControlPlane })
+	if i < 0 || cluster.BootstrappedAt.IsZero() {
+		return fleet.Errorf(fleet.Refused, "cluster %s has no running control plane", cluster.Name).
+			WithCause(fleet.Cause{Code: fleet.CodeNoControlPlane}).WithHint("try again when one responds")
+	}
+	_, err = checkIssuer(cluster, nodes[i].running, EndpointOptions{InvalidateTokens: invalidateTokens})
+	return err
 }
 
 func (o *Operations) loadEndpointRequest(ctx context.Context, clusterRef string, options EndpointOptions) (fleet.Cluster, EndpointOptions, error) {
@@ -118,5 +135,5 @@ func checkIssuer(cluster fleet.Cluster, running []byte, options EndpointOptions)
 	return "", fleet.Errorf(fleet.Refused, "cluster %s uses its endpoint as the service account token issuer. If it changes, pods cannot use the Kubernetes API until they restart", cluster.Name).
 		WithCause(fleet.Cause{Code: fleet.CodeTokens}).
 		WithHint("to accept that: %s, then restart all pods. Or keep the endpoint, and point its DNS name or address to the new server",
-			fleet.Command("cluster endpoint", cluster.Name, options.Endpoint, "--invalidate-tokens"))
+			fleet.Command("cluster endpoint", cluster.Name, cmp.Or(options.Endpoint, "--create-load-balancer"), "--invalidate-tokens"))
 }

@@ -22,7 +22,7 @@ func TestVerbsAndDefinitionsAgree(t *testing.T) {
 	fw := firewalls.New(r)
 	o := New(r, cluster.New(r, fw), fw)
 	node.New(r, fw)
-	cloud.New(o.Runner, &manage.Manager{}, o)
+	cloud.New(o.Runner, &manage.Manager{}, nil, o)
 	definitions := o.Definitions()
 	if len(definitions) != len(verb.All()) {
 		t.Errorf("%d operations are described, %d do something", len(verb.All()), len(definitions))

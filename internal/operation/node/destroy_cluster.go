@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/base/lists"
@@ -23,11 +24,13 @@ func (o *Operations) destroyClusterDefinition() operation.Definition {
 	return operation.Definition{
 		Verb: verb.DestroyCluster, Precheck: operation.TypedCheck(o.checkDestroyCluster),
 		Confirmation: operation.TypedPreview(o.destroyClusterQuestion),
-		OnCancel:     cancelChildren,
+		OnCancel:     cancelChildren, CheckRights: checkMayDeleteVolumes,
 		RetryPoint: func(context.Context, fleet.Operation, fleet.Server) (string, []workflow.Edit, error) {
 			return "", []workflow.Edit{retryChildKey.To(true), restartedKey.Cleared()}, nil
 		},
 		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
+			var options verb.DestroyClusterOptions
+			err := run.Input(&options)
 			steps := []workflow.Step{
 				{Name: "look at the servers", Do: operation.TypedStep(o.Runner, o.planDestroyCluster)},
 				{Name: "end the groups", Do: o.endGroups},
@@ -38,11 +41,11 @@ func (o *Operations) destroyClusterDefinition() operation.Definition {
 				{Name: "wipe the nodes", Do: o.wipeNodes},
 				{Name: "delete the servers", Do: o.deleteServers},
 				{Name: "clean up the network", Do: o.ClusterStep(o.cleanUpNetwork)},
+			}
+			steps = slices.Concat(steps, o.resourceSteps(options), []workflow.Step{
 				{Name: "reset the cluster record", Do: operation.TypedStep(o.Runner, o.resetClusterRecord)},
 				{Name: "see what stays", Do: o.finishDestroyCluster},
-			}
-			var options verb.DestroyClusterOptions
-			err := run.Input(&options)
+			})
 			if options.DeleteRecord {
 				steps = append(steps, workflow.Step{Name: verb.DeleteRecordStep, Do: o.deleteClusterRecord})
 			}
@@ -92,8 +95,7 @@ func (o *Operations) deleteDoomed(ctx context.Context, run *workflow.Run, doomed
 	return o.forgetServer(ctx, run, s.ID, s.Name)
 }
 
-// cleanUpNetwork undoes the cluster's changes to firewalls and to its load balancer.
-func (o *Operations) cleanUpNetwork(ctx context.Context, run *workflow.Run, c fleet.Cluster) error {
+func (o *Operations) checkNoMembers(ctx context.Context, c fleet.Cluster) error {
 	members, err := o.members(ctx, c.ID)
 	if err != nil {
 		return err
@@ -101,6 +103,14 @@ func (o *Operations) cleanUpNetwork(ctx context.Context, run *workflow.Run, c fl
 	if len(members) > 0 {
 		return fleet.Errorf(fleet.Refused, "server %s was added to cluster %s after the confirmation, so it is kept", members[0].Name, c.Name).
 			WithHint("repeat the command to include it")
+	}
+	return nil
+}
+
+// cleanUpNetwork undoes the cluster's changes to firewalls and to its load balancer.
+func (o *Operations) cleanUpNetwork(ctx context.Context, run *workflow.Run, c fleet.Cluster) error {
+	if err := o.checkNoMembers(ctx, c); err != nil {
+		return err
 	}
 
 	records, err := o.Store.ProviderFirewalls(ctx, c.ID)

@@ -8,6 +8,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/remote/kube"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -19,6 +20,11 @@ type doomedCluster struct {
 	Wipe    []doomedServer      `json:"wipe,omitempty"` // members that the manager has not created
 	Stays   []provider.Resource `json:"stays,omitempty"`
 	Deleted int                 `json:"deleted,omitempty"` // how many of Servers are done
+
+	Delete      []provider.Resource `json:"delete,omitempty"`
+	Accounts    []string            `json:"accounts,omitempty"` // the Cloud projects that may hold its resources
+	Kubernetes  kube.CloudResources `json:"kubernetes,omitzero"`
+	unreachable bool                // Kubernetes could not be read
 }
 
 type doomedServer struct {
@@ -39,7 +45,7 @@ func (o *Operations) planDestroyCluster(ctx context.Context, run *workflow.Run, 
 	if err != nil {
 		return o.WaitIfBusy(err, "another operation to finish")
 	}
-	if d.Stays, err = o.findStaying(ctx, req.Cluster, d); err != nil {
+	if err := o.findResources(ctx, req, &d); err != nil {
 		return err
 	}
 	return doomedKey.Set(ctx, run, d)
@@ -141,13 +147,13 @@ func belongsTo(clusterID string, order fleet.Order, s fleet.Server) bool {
 	return order.State != fleet.OrderJoined
 }
 
-// projectsOf returns the Cloud projects of a cluster's orders, node pools and load balancer, and of these servers.
+// projectsOf returns the Cloud projects of a cluster's orders, node pools, links and add-ons, and of these servers.
 func (o *Operations) projectsOf(ctx context.Context, c fleet.Cluster, servers []fleet.Server) ([]*manage.Project, error) {
 	orders, err := o.Store.Orders(ctx, store.OrderFilter{ClusterID: c.ID})
 	if err != nil {
 		return nil, err
 	}
-	used := map[string]bool{c.Cloud.Balancer.AccountID: true}
+	used := map[string]bool{c.Cloud.Balancer.AccountID: true, c.Cloud.Network.AccountID: true}
 	for _, order := range orders {
 		used[order.AccountID] = true
 	}
@@ -157,6 +163,20 @@ func (o *Operations) projectsOf(ctx context.Context, c fleet.Cluster, servers []
 	}
 	for _, g := range pools {
 		used[g.AccountID] = true
+	}
+	resources, err := o.Store.ResourceOrders(ctx, c.ID)
+	if err != nil {
+		return nil, err
+	}
+	for _, order := range resources {
+		used[order.AccountID] = true
+	}
+	addons, err := o.Store.AllAddons(ctx, c.ID)
+	if err != nil {
+		return nil, err
+	}
+	for _, a := range addons {
+		used[a.AccountID] = true
 	}
 	for _, s := range servers {
 		used[s.AccountID] = true
@@ -177,8 +197,9 @@ func (o *Operations) projectsOf(ctx context.Context, c fleet.Cluster, servers []
 	return projects, err
 }
 
-// findStaying lists what is still billed after the destruction.
-func (o *Operations) findStaying(ctx context.Context, c fleet.Cluster, d doomedCluster) (stays []provider.Resource, err error) {
+// findStaying lists what is still billed after the destruction. It adds the other resources to d.Delete.
+func (o *Operations) findStaying(ctx context.Context, req destroyClusterRequest, d *doomedCluster) (stays []provider.Resource, err error) {
+	c := req.Cluster
 	servers, err := o.Store.Servers(rights.Unscoped(ctx), store.ServerFilter{WithoutFacts: true})
 	if err != nil {
 		return nil, err
@@ -200,11 +221,12 @@ func (o *Operations) findStaying(ctx context.Context, c fleet.Cluster, d doomedC
 
 	catalogs := map[string]provider.Catalog{}
 	for _, p := range projects {
-		orphaned, err := p.OrphanedResources(ctx, c.ID)
+		plan, err := o.planTeardown(ctx, p, req, *d)
 		if err != nil {
 			return nil, err
 		}
-		stays = append(stays, orphaned...)
+		stays, d.Delete = unionOfResources(stays, plan.Stays), unionOfResources(d.Delete, plan.Delete)
+		d.Accounts = append(d.Accounts, p.Account.ID)
 		if catalogs[p.Account.ID], err = p.Driver.Catalog(ctx); err != nil {
 			return nil, err
 		}

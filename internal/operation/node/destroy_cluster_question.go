@@ -16,8 +16,7 @@ func (o *Operations) destroyClusterQuestion(ctx context.Context, req destroyClus
 	if err != nil {
 		return q, err
 	}
-	stays, err := o.findStaying(ctx, c, d)
-	if err != nil {
+	if err := o.findResources(ctx, req, &d); err != nil {
 		return q, err
 	}
 	backups, err := o.Store.Backups(ctx, c.ID)
@@ -33,9 +32,13 @@ func (o *Operations) destroyClusterQuestion(ctx context.Context, req destroyClus
 	if req.Options.DeleteRecord {
 		record = "The cluster record is deleted, with its secrets, patches and stored etcd snapshots."
 	}
-	lines := slices.Concat([]string{q.Title}, d.describe(), []string{record, describeBackupFiles(plan, backups)})
-	if len(stays) > 0 {
-		lines = append(lines, strings.TrimSpace(req.Warn(describeStaying(stays))))
+	lines := append([]string{q.Title}, d.describe()...)
+	for _, line := range d.describeResources() {
+		lines = append(lines, strings.TrimSpace(req.Warn(line)))
+	}
+	lines = append(lines, record, describeBackupFiles(plan, backups))
+	if len(d.Stays) > 0 {
+		lines = append(lines, strings.TrimSpace(req.Warn(describeStaying(d.Stays))))
 	}
 	q.Text = strings.Join(lines, "\n")
 	return q, nil

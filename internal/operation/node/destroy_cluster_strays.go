@@ -9,7 +9,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/remote/kube"
-	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -77,14 +76,9 @@ func (o *Operations) findUnknownServers(ctx context.Context, c fleet.Cluster) (a
 // or that Kubernetes lists. Kubernetes may also list nodes that have no record.
 func (o *Operations) findStrayCandidates(ctx context.Context, c fleet.Cluster) (candidates []fleet.Server, err error) {
 	var nodes []kube.Node
-	_ = talos.WithProbeTimeout(ctx, func(ctx context.Context) error { // a broken cluster must be removable too
-		return o.withKubernetes(ctx, c.ID, func(k *kube.Cluster) (err error) {
-			if planes, err := o.Store.ControlPlanes(ctx, c, fleet.NodeStates...); len(planes) == 0 {
-				return err // another customer may have the endpoint's address by now
-			}
-			nodes, err = k.Nodes(ctx)
-			return err
-		})
+	_ = o.readKubernetesOnce(ctx, c, func(ctx context.Context, k *kube.Cluster) (err error) {
+		nodes, err = k.Nodes(ctx)
+		return err
 	})
 
 	servers, err := o.Store.Servers(ctx, store.ServerFilter{IncludeMissing: true, WithoutFacts: true})

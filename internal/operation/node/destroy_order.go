@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage"
@@ -70,7 +69,7 @@ func (own ownership) resources(ctx context.Context) ([]provider.Resource, error)
 
 func unionOfResources(all, more []provider.Resource) []provider.Resource {
 	for _, r := range more {
-		if !slices.ContainsFunc(all, func(known provider.Resource) bool { return known.Kind == r.Kind && known.ID == r.ID }) {
+		if !slices.ContainsFunc(all, r.Is) {
 			all = append(all, r)
 		}
 	}
@@ -105,7 +104,7 @@ func describePrice(r provider.Resource) string {
 }
 
 func describeResource(r provider.Resource) string {
-	return fmt.Sprintf("%s %s (%s)", strings.NewReplacer("-ip", " IP", "-", " ").Replace(string(r.Kind)), r.Name, r.Detail)
+	return fmt.Sprintf("%s (%s)", r.Title(), r.Detail)
 }
 
 // describePayer returns a sentence about who pays for a server that is let go of.

@@ -10,8 +10,12 @@ import (
 
 // Catalog lists what a project can order.
 type Catalog struct {
-	Types []ServerType
+	Types     []ServerType
+	Balancers []Offer // of BalancerType
 }
+
+// BalancerType is the type of the API load balancers that the manager creates.
+const BalancerType = "lb11"
 
 // ServerType is a size of Cloud servers.
 type ServerType struct {
@@ -78,4 +82,13 @@ func (c Catalog) FindOffers(typeName string, locations []string) ([]Offer, error
 		offers = append(offers, t.Offers[at])
 	}
 	return offers, nil
+}
+
+// FindBalancer returns the offer of an API load balancer in a location.
+func (c Catalog) FindBalancer(location string) (Offer, error) {
+	if i := slices.IndexFunc(c.Balancers, func(o Offer) bool { return o.Location == location }); i >= 0 {
+		return c.Balancers[i], nil
+	}
+	return Offer{}, fleet.Errorf(fleet.Invalid, "Hetzner lists no price for an %s load balancer in %q", BalancerType, location).
+		WithHint("create the cluster's load balancer and network yourself, at https://console.hetzner.cloud")
 }

@@ -46,6 +46,13 @@ func (d *Driver) Catalog(ctx context.Context) (provider.Catalog, error) {
 		}
 	}
 
+	for _, l := range locations {
+		if price := monthlyOfBalancer(provider.BalancerType, l.Name, prices); price.Net != "" && price.Currency != "" {
+			offer := provider.Offer{Location: l.Name, Zone: string(l.NetworkZone), Monthly: price}
+			catalog.Balancers = append(catalog.Balancers, offer)
+		}
+	}
+
 	family := func(t provider.ServerType) string { return strings.TrimRight(t.Name, "0123456789") }
 	slices.SortFunc(catalog.Types, func(a, b provider.ServerType) int {
 		return cmp.Or(cmp.Compare(family(a), family(b)), cmp.Compare(a.Name, b.Name))
@@ -83,6 +90,17 @@ func monthlyOfIPv4(l *hcloud.Location, prices hcloud.Pricing) fleet.Price {
 	for _, ofType := range prices.PrimaryIPs {
 		for _, p := range ofType.Pricings {
 			if ofType.Type == string(hcloud.PrimaryIPTypeIPv4) && p.Location == l.Name {
+				return fleet.Price{Net: p.Monthly.Net, Gross: p.Monthly.Gross, Currency: prices.Currency}
+			}
+		}
+	}
+	return fleet.Price{}
+}
+
+func monthlyOfBalancer(typeName, location string, prices hcloud.Pricing) fleet.Price {
+	for _, ofType := range prices.LoadBalancerTypes {
+		for _, p := range ofType.Pricings {
+			if ofType.LoadBalancerType.Name == typeName && nameOfLocation(p.Location) == location {
 				return fleet.Price{Net: p.Monthly.Net, Gross: p.Monthly.Gross, Currency: prices.Currency}
 			}
 		}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"strconv"
 	"strings"
 
@@ -110,7 +109,7 @@ func (d *Driver) createError(ctx context.Context, s provider.NewServer, err erro
 		return notCreated(provider.Rejected, wrapped)
 	}
 	e, ok := errors.AsType[hcloud.Error](err)
-	if status := httpStatus(e); !ok || status/100 != 4 || status == http.StatusRequestTimeout {
+	if !ok || !isRejection(e) {
 		return wrapped
 	}
 

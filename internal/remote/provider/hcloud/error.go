@@ -80,6 +80,11 @@ func (d *Driver) classifyError(err error) (fleet.Kind, string) {
 	return fleet.Unavailable, "check that the manager can reach " + DefaultURL + ", and see https://status.hetzner.com"
 }
 
+// isRejection reports whether the API has certainly not carried out a request.
+func isRejection(e hcloud.Error) bool {
+	return httpStatus(e)/100 == 4 && httpStatus(e) != http.StatusRequestTimeout
+}
+
 func httpStatus(e hcloud.Error) int {
 	if r := e.Response(); r != nil && r.Response != nil {
 		return r.StatusCode

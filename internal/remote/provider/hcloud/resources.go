@@ -9,6 +9,7 @@ import (
 
 	"github.com/hetznercloud/hcloud-go/v2/hcloud"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
 )
@@ -19,7 +20,9 @@ func (d *Driver) Resources(ctx context.Context) (all []provider.Resource, err er
 	if err != nil {
 		return nil, d.wrapError(ctx, err, "read the prices")
 	}
-	for _, list := range []func(context.Context, hcloud.Pricing) ([]provider.Resource, error){d.volumes, d.floatingIPs, d.primaryIPs, d.snapshots, d.balancers} {
+	for _, list := range []func(context.Context, hcloud.Pricing) ([]provider.Resource, error){
+		d.volumes, d.floatingIPs, d.primaryIPs, d.snapshots, d.balancers, d.networks, d.certificates,
+	} {
 		found, err := list(ctx, prices)
 		if err != nil {
 			return nil, err
@@ -36,6 +39,7 @@ func (d *Driver) volumes(ctx context.Context, prices hcloud.Pricing) (all []prov
 		all = append(all, provider.Resource{
 			Kind: provider.Volume, ID: strconv.FormatInt(v.ID, 10), Name: v.Name, Detail: size + " GB", Location: nameOfLocation(v.Location),
 			ServerID: idOfServer(v.Server), Monthly: priceOfGB(prices.Volume.PerGBMonthly, prices.Currency, size),
+			Labels: v.Labels, Protected: v.Protection.Delete,
 		})
 	}
 	return all, d.wrapError(ctx, err, "list volumes")
@@ -97,20 +101,63 @@ func (d *Driver) snapshots(ctx context.Context, prices hcloud.Pricing) (all []pr
 func (d *Driver) balancers(ctx context.Context, prices hcloud.Pricing) (all []provider.Resource, err error) {
 	balancers, err := d.api.LoadBalancer.All(ctx)
 	for _, b := range balancers {
-		r := provider.Resource{
-			Kind: provider.Balancer, ID: strconv.FormatInt(b.ID, 10), Name: b.Name, Detail: b.LoadBalancerType.Name,
-			Location: nameOfLocation(b.Location), Targets: resolveTargets(b.Targets),
-		}
-		for _, ofType := range prices.LoadBalancerTypes {
-			for _, p := range ofType.Pricings {
-				if ofType.LoadBalancerType.Name == r.Detail && nameOfLocation(p.Location) == r.Location {
-					r.Monthly = fleet.Price{Net: p.Monthly.Net, Gross: p.Monthly.Gross, Currency: prices.Currency}
-				}
-			}
-		}
+		r := balancerResource(b)
+		r.Monthly = monthlyOfBalancer(r.Detail, r.Location, prices)
 		all = append(all, r)
 	}
 	return all, d.wrapError(ctx, err, "list load balancers")
+}
+
+func balancerResource(b *hcloud.LoadBalancer) provider.Resource {
+	converted := convertBalancer(b)
+	return provider.Resource{
+		Kind: provider.Balancer, ID: converted.ID, Name: b.Name, Detail: b.LoadBalancerType.Name,
+		Location: nameOfLocation(b.Location), Zone: converted.Zone, Address: converted.Address,
+		Targets: resolveTargets(b.Targets), Labels: b.Labels, Protected: b.Protection.Delete,
+	}
+}
+
+func (d *Driver) networks(ctx context.Context, prices hcloud.Pricing) (all []provider.Resource, err error) {
+	networks, err := d.api.Network.AllWithOpts(ctx, hcloud.NetworkListOpts{
+		ListOpts: hcloud.ListOpts{PerPage: pageSize, LabelSelector: provider.ManagerLabel},
+	})
+	for _, n := range networks {
+		r := networkResource(n)
+		r.Monthly = fleet.Price{Currency: prices.Currency}.Rounded()
+		all = append(all, r)
+	}
+	return all, d.wrapError(ctx, err, "list networks")
+}
+
+func networkResource(n *hcloud.Network) provider.Resource {
+	r := provider.Resource{
+		Kind: provider.CloudNetwork, ID: strconv.FormatInt(n.ID, 10), Name: n.Name, Detail: n.IPRange.String(),
+		Targets: lists.Map(n.Servers, idOfServer), Labels: n.Labels, Protected: n.Protection.Delete,
+	}
+	for _, b := range n.LoadBalancers {
+		r.Balancers = append(r.Balancers, strconv.FormatInt(b.ID, 10))
+	}
+	if len(n.Subnets) > 0 {
+		r.Zone = string(n.Subnets[0].NetworkZone)
+	}
+	return r
+}
+
+func (d *Driver) certificates(ctx context.Context, prices hcloud.Pricing) (all []provider.Resource, err error) {
+	certificates, err := d.api.Certificate.AllWithOpts(ctx, hcloud.CertificateListOpts{
+		ListOpts: hcloud.ListOpts{PerPage: pageSize, LabelSelector: provider.ServiceLabel},
+	})
+	for _, c := range certificates {
+		r := provider.Resource{
+			Kind: provider.Certificate, ID: strconv.FormatInt(c.ID, 10), Name: c.Name, Labels: c.Labels,
+			Detail: fleet.JoinTruncated(c.DomainNames, 2), Monthly: fleet.Price{Currency: prices.Currency}.Rounded(),
+		}
+		for _, user := range c.UsedBy {
+			r.Balancers = append(r.Balancers, strconv.FormatInt(user.ID, 10))
+		}
+		all = append(all, r)
+	}
+	return all, d.wrapError(ctx, err, "list certificates")
 }
 
 // resolveTargets returns server IDs and IP addresses, including the servers that label selectors match.

@@ -65,7 +65,7 @@ func New(o Options) (*Core, error) {
 	node.New(r, c.Firewalls)
 	c.ClusterOps = cluster.New(r, c.Firewalls)
 	c.InstallOps = install.New(r, c.ClusterOps, c.Firewalls)
-	c.Cloud = cloud.New(r, c.Manager, c.InstallOps)
+	c.Cloud = cloud.New(r, c.Manager, c.ClusterOps, c.InstallOps)
 	c.Adopter = adopt.New(r, c.Manager)
 	c.Reconciler = &reconcile.Reconciler{
 		Store: r.Store, Drivers: o.Drivers, Operations: r, Cloud: c.Cloud, Firewalls: c.Firewalls, Log: r.Log, Now: r.Now,

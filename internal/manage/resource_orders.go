@@ -1,0 +1,131 @@
+package manage
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/rights"
+	"github.com/talos-manager/talos-manager/internal/remote/provider"
+	"github.com/talos-manager/talos-manager/internal/store"
+)
+
+// PlanResource returns the order for a cluster's network or API load balancer, at today's price. It refuses what would
+// keep the cluster from using the resource, and stores nothing.
+func (p *Project) PlanResource(
+	ctx context.Context, catalog provider.Catalog, c fleet.Cluster, kind, location string,
+) (fleet.ResourceOrder, error) {
+	o := fleet.ResourceOrder{ClusterID: c.ID, AccountID: p.Account.ID, Kind: kind, Name: c.Name, Location: location}
+	offer, err := catalog.FindBalancer(location)
+	if err != nil {
+		return o, err
+	}
+	o.Zone, o.Agreed = offer.Zone, fleet.Price{Currency: offer.Monthly.Currency}
+	if kind == fleet.BalancerOrder {
+		o.Name, o.Agreed = c.Name+"-api", offer.Monthly
+		if err := checkFirewallAllowsBalancer(ctx, p.store, &c, o.Name); err != nil {
+			return o, err
+		}
+	}
+	c.Link(o)
+	if err := checkCloudLinks(c); err != nil {
+		return o, err
+	}
+	_, err = p.findOrdered(ctx, o)
+	return o, err
+}
+
+// findOrdered returns the resource that an earlier attempt has created. Its ID is "" if the name is still free.
+func (p *Project) findOrdered(ctx context.Context, o fleet.ResourceOrder) (provider.Resource, error) {
+	r, err := p.Driver.ResourceNamed(ctx, provider.ResourceKind(o.Kind), o.Name)
+	if fleet.KindOf(err) == fleet.NotFound {
+		return r, nil
+	}
+	if err != nil {
+		return r, err
+	}
+	use, err := p.loadResourceUse(rights.Unscoped(ctx), o.ClusterID)
+	if isOurs := p.hasClusterLabels(r, o.ClusterID) && r.Zone == o.Zone && !use.linkedElsewhere[keyOf(r)]; isOurs || err != nil {
+		return r, err
+	}
+	return r, fleet.Errorf(fleet.Refused, "account %s already has a %s", p.Account.Name, r.Title()).
+		WithHint("the manager needs that name. Rename it at https://console.hetzner.cloud, or delete it if it is unused")
+}
+
+func (p *Project) hasClusterLabels(r provider.Resource, clusterID string) bool {
+	return r.Labels[provider.ManagerLabel] == p.Manager && r.Labels[provider.ClusterLabel] == clusterID
+}
+
+// CreateResource fills an order, and links the resource to its cluster. A name is unique in its project, so all
+// attempts together create one resource.
+func (p *Project) CreateResource(
+	ctx context.Context, actor string, catalog provider.Catalog, o fleet.ResourceOrder, now time.Time,
+) (provider.Resource, error) {
+	r, err := p.findOrdered(ctx, o)
+	if err == nil && r.ID == "" {
+		if err = p.sendResourceOrder(ctx, catalog, o, now); err == nil {
+			r, err = p.findOrdered(ctx, o)
+		}
+	}
+	if err != nil {
+		return r, err
+	}
+	if r.ID == "" || r.Kind == provider.Balancer && r.Address == "" {
+		return r, fleet.Errorf(fleet.Unavailable, "Hetzner is still creating %s", r.Title())
+	}
+
+	o.ProviderID = r.ID
+	link := func(c *fleet.Cluster) {
+		if c.Link(o); r.Kind == provider.Balancer {
+			c.Cloud.Balancer.Endpoint = fleet.EndpointAt(r.Address)
+		}
+	}
+	return r, p.store.Edit(ctx, "record "+r.Title(), nil, func(e *store.Edit) error {
+		if err := e.ChangeCluster(ctx, o.ClusterID, link); err != nil {
+			return err
+		}
+		if err := e.SaveResourceOrder(ctx, o); err != nil {
+			return err
+		}
+		text := fmt.Sprintf("created %s, id %s, for at most %s per month", r.Title(), r.ID, o.Agreed)
+		return e.Audit(ctx, actor, "order.update", "cluster", o.ClusterID, text)
+	})
+}
+
+// sendResourceOrder stores the order as sent before the call. It stays so unless the provider rejects the call.
+func (p *Project) sendResourceOrder(ctx context.Context, catalog provider.Catalog, o fleet.ResourceOrder, now time.Time) error {
+	offer, err := catalog.FindBalancer(o.Location)
+	if err != nil {
+		return err
+	}
+	if o.Kind == fleet.BalancerOrder && offer.Monthly.Exceeds(o.Agreed) {
+		return fleet.Errorf(fleet.Refused, "load balancer %s now costs %s per month, more than the confirmed %s",
+			o.Name, offer.Monthly, o.Agreed).WithHint("repeat the command to confirm the new cost")
+	}
+	c, err := p.store.Cluster(ctx, o.ClusterID)
+	if err != nil {
+		return err
+	}
+	networkID := ""
+	if n := c.Cloud.Network; n.AccountID == o.AccountID && n.Zone == o.Zone {
+		networkID = n.ID
+	}
+
+	save := func(o fleet.ResourceOrder) error {
+		return p.store.Edit(ctx, "order "+o.Name, nil, func(e *store.Edit) error { return e.SaveResourceOrder(ctx, o) })
+	}
+	sent := o
+	sent.SentAt = now
+	if err := save(sent); err != nil {
+		return err
+	}
+	err = p.Driver.CreateResource(ctx, o, p.Manager, networkID)
+	_, rejected := errors.AsType[*provider.NotCreatedError](err)
+	if rejected && fleet.KindOf(err) != fleet.Conflict { // an earlier attempt may have taken the name
+		return cmp.Or(save(o), err)
+	}
+	return err
+}

@@ -1,0 +1,148 @@
+package cloud
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/remote/provider"
+	"github.com/talos-manager/talos-manager/internal/store"
+)
+
+const networkNote = "The private network holds up to 100 servers, from this project and network zone only. " +
+	"Dedicated servers can join through a vSwitch (eu-central only); servers of other providers cannot."
+
+// quoteResources adds the network and the load balancer to q, and links p.Cluster to them. That includes a resource
+// that an earlier request has ordered in vain, because it is created before the next server.
+func (o *Operations) quoteResources(ctx context.Context, q *quote, p *manage.Purchase, n client.NewServers) error {
+	c := &p.Cluster
+	kinds, err := o.resourcesToCreate(ctx, *c, n)
+	if err != nil || len(kinds) == 0 {
+		return err
+	}
+	offers, err := p.Catalog.FindOffers(cmp.Or(n.ControlPlaneType, n.Type), n.Locations)
+	if err != nil {
+		return err
+	}
+	project, err := manage.OpenProject(ctx, o.Store, o.Drivers, p.AccountID)
+	if err != nil {
+		return err
+	}
+	earlier, err := o.Store.ResourceOrders(ctx, c.ID)
+	if err != nil {
+		return err
+	}
+
+	for _, kind := range kinds {
+		order, err := project.PlanResource(ctx, p.Catalog, *c, kind, offers[0].Location)
+		if err != nil {
+			return err
+		}
+		for _, sent := range earlier {
+			if mayExist := sent.Kind == kind && c.Awaits(sent) && !sent.SentAt.IsZero(); mayExist {
+				sent.Agreed = order.Agreed
+				order = sent
+			}
+		}
+		c.Link(order)
+		q.addResource(order)
+	}
+	return nil
+}
+
+// resourcesToCreate returns the kinds that the cluster lacks, and that n or an earlier request has asked for.
+func (o *Operations) resourcesToCreate(ctx context.Context, c fleet.Cluster, n client.NewServers) (kinds []string, err error) {
+	addsNetwork, addsBalancer := n.CreateNetwork && c.CloudNetwork == "", n.CreateLoadBalancer && c.LoadBalancer == ""
+	if addsNetwork || c.AwaitsNetwork() {
+		kinds = append(kinds, fleet.NetworkOrder)
+	}
+	if addsBalancer || c.AwaitsBalancer() {
+		kinds = append(kinds, fleet.BalancerOrder)
+	}
+	if !addsNetwork && !addsBalancer {
+		return kinds, nil
+	}
+
+	reason, err := o.Manager.InUseReason(ctx, c)
+	switch {
+	case reason != "":
+		return nil, fleet.Errorf(fleet.Refused, "cluster %s is not new: %s", c.Name, reason).
+			WithHint("order the servers without a new network or load balancer")
+	case addsBalancer && c.Endpoint != fleet.PendingEndpoint:
+		return nil, fleet.Errorf(fleet.Invalid, "cluster %s has the endpoint %s, so it would not use a new load balancer", c.Name, c.Endpoint).
+			WithHint("omit one of them. You can change the endpoint once the cluster is running")
+	}
+	return kinds, err
+}
+
+func (q *quote) addResource(order fleet.ResourceOrder) {
+	details, note := fleet.NewNetworkRange+" in "+order.Zone, networkNote
+	if order.Kind == fleet.BalancerOrder {
+		details, note = provider.BalancerType+" in "+order.Location, fleet.BalancerNote
+	}
+	q.resources, q.Notes = append(q.resources, order), append(q.Notes, note)
+	q.Resources = append(q.Resources, client.QuotedResource{
+		Kind: order.Kind, Name: order.Name, Details: details, Monthly: client.Price(order.Agreed.Rounded()),
+	})
+	q.Monthly = client.Price(fleet.Price(q.Monthly).Add(order.Agreed))
+}
+
+// orderResources stores the resources of a quote, and makes the cluster await them.
+func orderResources(ctx context.Context, e *store.Edit, q quote, clusterID string) error {
+	for _, order := range q.resources {
+		order.ClusterID = clusterID
+		exists := false // an earlier request may have created it since the quote
+		err := e.ChangeCluster(ctx, clusterID, func(c *fleet.Cluster) {
+			if exists = c.LinkedID(order.Kind) != ""; !exists {
+				c.Link(order)
+			}
+		})
+		if err != nil {
+			return err
+		}
+		if exists {
+			continue
+		}
+		if err := e.SaveResourceOrder(ctx, order); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// ensureResources creates what the cluster awaits, once in a pass. An error stops or delays each order that needs it.
+func (p *pass) ensureResources(ctx context.Context, order fleet.Order) error {
+	p.resourcesOnce.Do(func() { p.resourcesErr = p.createResources(ctx, order) })
+	return p.resourcesErr
+}
+
+func (p *pass) createResources(ctx context.Context, server fleet.Order) error {
+	c, err := p.Store.Cluster(ctx, server.ClusterID)
+	if err != nil {
+		return err
+	}
+	orders, err := p.Store.ResourceOrders(ctx, c.ID)
+	for _, order := range lists.Filter(orders, c.Awaits) {
+		if server.GroupID != "" { // the cost of a node pool does not include it
+			return fleet.Errorf(fleet.Refused, "%s %s was ordered, but never created", order.Kind, order.Name).
+				WithHint("remove it from the settings of cluster %s", c.Name)
+		}
+		catalog, err := p.catalog(ctx, order.AccountID)
+		if err != nil {
+			return err
+		}
+		project, err := manage.OpenProject(ctx, p.Store, p.Drivers, order.AccountID)
+		if err != nil {
+			return err
+		}
+		r, err := project.CreateResource(ctx, server.Actor, catalog, order, p.Now())
+		if err != nil {
+			return err
+		}
+		p.run.Log(ctx, "created %s (%s)", r.Title(), r.Detail)
+	}
+	return err
+}
