@@ -42,11 +42,12 @@ type Addon struct {
 	ClusterID, Name string
 	AddonSettings
 	State     AddonState
-	Error     string      // why the last attempt failed; it quotes no values
-	Location  string      // for load balancers and volumes; the first apply sets it
-	Objects   []ObjectRef // recorded before they are applied, so some may not exist
-	AppliedAt time.Time   // of the last successful apply
-	Revision  int64       // counts the writes; 0 if the record is not stored
+	Error     string         // why the last attempt failed; it quotes no values
+	Location  string         // for load balancers and volumes; the first apply sets it
+	Defaults  map[string]any // the built-in values of the last successful apply
+	Objects   []ObjectRef    // recorded before they are applied, so some may not exist
+	AppliedAt time.Time      // of the last successful apply
+	Revision  int64          // counts the writes; 0 if the record is not stored
 }
 
 // IsManaged reports whether the add-on is neither removed nor detached.
@@ -58,6 +59,23 @@ func (a Addon) IsManaged() bool {
 func (a Addon) IsDue() bool {
 	return a.State == AddonPending || a.State == AddonRemoving && a.Error == ""
 }
+
+// Fail records why the saved change was not applied.
+func (a *Addon) Fail(reason string) {
+	if a.Error = reason; a.State != AddonRemoving {
+		a.State = AddonFailed
+	}
+}
+
+// Retry makes a failed change due again.
+func (a *Addon) Retry() {
+	if a.Error = ""; a.State == AddonFailed {
+		a.State = AddonPending
+	}
+}
+
+// MarkRemoved clears the secrets of an add-on whose objects are gone.
+func (a *Addon) MarkRemoved() { a.State, a.Values, a.Token, a.Objects = AddonRemoved, "", "", nil }
 
 // ObjectRef identifies a Kubernetes object.
 type ObjectRef struct {

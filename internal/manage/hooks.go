@@ -3,6 +3,7 @@ package manage
 import (
 	"context"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -25,6 +26,12 @@ type Hooks interface {
 	LocalVolumes(ctx context.Context, clusterID string) (map[string][]string, error)
 	// CheckPurchase refuses a Cloud server that could not join its cluster.
 	CheckPurchase(ctx context.Context, p Purchase) error
+	// PreviewAddon renders an add-on, and returns the objects and notes of its plan. It changes nothing.
+	PreviewAddon(ctx context.Context, c fleet.Cluster, a fleet.Addon, archive []byte) (client.AddonPlan, error)
+	// StartAddons applies a cluster's saved add-on changes. The operation is zero if nothing can be applied now.
+	StartAddons(ctx context.Context, actor, clusterID string) (fleet.Operation, error)
+	// AddonProblems returns why the workloads of a cluster's add-ons are not ready, by add-on.
+	AddonProblems(ctx context.Context, c fleet.Cluster) (map[string][]string, error)
 	// KeepGroup starts the work that a changed node pool needs.
 	KeepGroup(ctx context.Context, groupID string) error
 }

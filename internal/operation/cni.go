@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
@@ -40,4 +41,17 @@ func (r *Runner) WaitForReadyOrNoCNI(
 // InstallCNIHint tells the user to install a CNI.
 func InstallCNIHint(cluster string) fleet.Advice {
 	return fleet.Advicef("install your CNI now. For a kubeconfig: %s", fleet.Command("cluster kubeconfig", cluster, "--merge"))
+}
+
+// JoinFacts returns what a server's saved machine config says about joining its cluster.
+func (r *Runner) JoinFacts(ctx context.Context, serverID string) (machineconfig.JoinFacts, error) {
+	s, err := r.Store.Server(ctx, serverID) // lists lack the hardware facts that patches may use
+	if err != nil {
+		return machineconfig.JoinFacts{}, err
+	}
+	rendered, err := r.Renderer.MachineConfigUnchecked(ctx, s)
+	if err != nil {
+		return machineconfig.JoinFacts{}, err
+	}
+	return machineconfig.ReadJoinFacts(rendered.YAML)
 }

@@ -9,14 +9,15 @@ import (
 )
 
 const addonColumns = `cluster_id, name, repository, chart, version, namespace, digest, user_values, account_id, token,
-	second_token, state, error, location, objects, applied_at, revision`
+	second_token, state, error, location, objects, defaults, applied_at, revision`
 
 func (s *Store) scanAddon(r row) (a fleet.Addon, err error) {
 	var key string
 	err = r.Scan(&key, &a.ClusterID, &a.Name, &a.Repository, &a.Chart, &a.Version, &a.Namespace, &a.Digest,
 		s.scanSealedText(&a.Values, "addons", "user_values", &key), &a.AccountID,
 		s.scanSealedText(&a.Token, "addons", "token", &key), &a.IsSecondToken,
-		&a.State, &a.Error, &a.Location, jsonAdapter{&a.Objects}, timeAdapter{&a.AppliedAt}, &a.Revision)
+		&a.State, &a.Error, &a.Location, jsonAdapter{&a.Objects}, jsonAdapter{&a.Defaults},
+		timeAdapter{&a.AppliedAt}, &a.Revision)
 	return a, err
 }
 
@@ -62,17 +63,20 @@ func (s *Store) UpdateAddon(ctx context.Context, a *fleet.Addon) error {
 // SaveAddon inserts or replaces an add-on. A nil archive keeps the stored one. The error is ErrStale if the record has
 // changed since a was read.
 func (e *Edit) SaveAddon(ctx context.Context, a fleet.Addon, archive []byte) error {
-	seal := func(column string, plain []byte) []byte { return e.s.seal(plain, "addons", column, a.ClusterID+"/"+a.Name) }
+	seal := func(column string, plain []byte) []byte {
+		return e.s.seal(plain, "addons", column, a.ClusterID+"/"+a.Name)
+	}
 	e.t.markChangedForReaders("clusters", a.ClusterID)
 	n, err := rowsAffected(e.t.ExecContext(ctx, `INSERT INTO addons (`+addonColumns+`)
-		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17)
+		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17, $18)
 		ON CONFLICT (cluster_id, name) DO UPDATE SET repository = $3, chart = $4, version = $5, namespace = $6,
 			digest = $7, user_values = $8, account_id = $9, token = $10, second_token = $11, state = $12, error = $13,
-			location = $14, objects = $15, applied_at = $16, revision = $17
-		WHERE addons.revision + 1 = $17`,
+			location = $14, objects = $15, defaults = $16, applied_at = $17, revision = $18
+		WHERE addons.revision + 1 = $18`,
 		a.ClusterID, a.Name, a.Repository, a.Chart, a.Version, a.Namespace, a.Digest,
 		seal("user_values", []byte(a.Values)), a.AccountID, seal("token", []byte(a.Token)), a.IsSecondToken,
-		string(a.State), sanitize(a.Error), a.Location, mustJSON(a.Objects), toMicros(a.AppliedAt), a.Revision+1))
+		string(a.State), sanitize(a.Error), a.Location, mustJSON(a.Objects), mustJSON(a.Defaults),
+		toMicros(a.AppliedAt), a.Revision+1))
 	switch {
 	case isForeignKeyViolation(err):
 		return notFoundError("cluster", a.ClusterID)
@@ -95,5 +99,14 @@ func resetAddons(ctx context.Context, t *tx, clusterID string) error {
 	}
 	_, err = t.ExecContext(ctx, `UPDATE addons SET state = 'pending', error = '', location = '', objects = '[]',
 		applied_at = 0, revision = revision + 1 WHERE cluster_id = $1`, clusterID)
+	return err
+}
+
+// stopAddons keeps the changes in an old copy of the database from being applied to running clusters.
+func (e *Edit) stopAddons(ctx context.Context, cause string) error {
+	_, err := e.t.ExecContext(ctx, `UPDATE addons
+		SET state = CASE state WHEN 'pending' THEN 'failed' ELSE state END, error = $1, revision = revision + 1
+		WHERE state IN ('pending', 'removing') AND cluster_id IN (SELECT id FROM clusters WHERE bootstrapped_at <> 0)`,
+		"the change was stopped because "+cause)
 	return err
 }

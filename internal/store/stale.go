@@ -67,6 +67,9 @@ func (e *Edit) stopStaleWork(ctx context.Context, cause string) error {
 	if err := e.stopOrders(ctx, cause); err != nil {
 		return err
 	}
+	if err := e.stopAddons(ctx, cause); err != nil {
+		return err
+	}
 	// The list of servers is stale too, so make a sync due.
 	if _, err := e.t.ExecContext(ctx, `UPDATE accounts SET synced_at = 0`); err != nil {
 		return err

@@ -101,7 +101,7 @@ func runAPIServer(dir, etcd string) error {
 		"--etcd-servers=" + etcd,
 		"--bind-address=127.0.0.1", "--secure-port=" + u.Port(), "--cert-dir=" + dir,
 		"--tls-cert-file=" + in("server.crt"), "--tls-private-key-file=" + in("server.key"),
-		"--client-ca-file=" + in("ca.crt"), "--anonymous-auth=false",
+		"--client-ca-file=" + in("ca.crt"), "--anonymous-auth=false", "--allow-privileged=true",
 		"--authorization-mode=Node,RBAC", "--enable-admission-plugins=NodeRestriction", "--disable-admission-plugins=ServiceAccount",
 		"--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.96.0.0/12",
 		"--service-account-issuer=https://kubernetes.default.svc",

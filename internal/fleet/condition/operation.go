@@ -75,9 +75,10 @@ func DescribeSkippedSteps(op fleet.Operation) string {
 }
 
 // AffectsAllNodes reports whether op is active and works on a whole cluster. A bootstrap does not count: it is part of
-// the first installs.
+// the first installs. Add-ons change no node.
 func AffectsAllNodes(op fleet.Operation) bool {
-	return op.ServerID == "" && !op.State.IsFinal() && !verb.ByKind(op.Kind).ReadOnly && op.Kind != verb.Bootstrap.Kind
+	isExempt := op.Kind == verb.Bootstrap.Kind || op.Kind == verb.Addons.Kind
+	return op.ServerID == "" && !op.State.IsFinal() && !verb.ByKind(op.Kind).ReadOnly && !isExempt
 }
 
 // IsOwnChange reports whether an event is a change that no operation also records. The start of an operation is an event too.

@@ -167,6 +167,11 @@ var rules = map[string]Rule{
 	"take-etcd-snapshot":       secrets,
 	"replace-cluster-secrets":  secrets,
 
+	// Add-ons. A chart can read every Secret of its cluster.
+	"list-addons":   read,
+	"preview-addon": secrets, // everywhere, if it holds the token
+	"change-addon":  secrets, // likewise
+
 	// Settings of nodes. Operators write drafts; package patches refuses their other saves.
 	"list-configs":         read,
 	"show-config":          read,

@@ -43,6 +43,7 @@ func TestEveryOperationIsClassifiedForApproval(t *testing.T) {
 
 		"cluster.bootstrap":         {"": never},
 		"cluster.firewall":          {"": never},
+		"cluster.addons":            {"": never},
 		"cluster.order":             {"": never},
 		"cluster.workers.replace":   {"": never}, // it asks a person itself
 		"cluster.load-balance":      {"": never},

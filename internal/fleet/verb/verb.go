@@ -135,7 +135,7 @@ var registry = []Verb{
 	ApplyCluster, Keep, Revert, Encrypt, EncryptCluster, Upgrade, UpgradeCluster, Kubernetes, Rollback,
 	InstallServerExtension, RemoveServerExtension, InstallClusterExtension, RemoveClusterExtension, Cordon,
 	Drain, Uncordon, Shutdown, Power, RenewEtcd, Reset, Leave, Destroy, Replace, Defragment, Recover,
-	DestroyCluster, RotateCA, Firewall, Order, ReplaceWorker, Backup, LoadBalance, Request,
+	DestroyCluster, RotateCA, Firewall, Addons, Order, ReplaceWorker, Backup, LoadBalance, Request,
 }
 
 // All returns all operations in display order.

@@ -354,6 +354,9 @@ func (o *Operations) waitForAPI(ctx context.Context, run *workflow.Run, cluster 
 	if err != nil {
 		return err
 	}
+	if _, err := o.EnsureAddons(ctx, run.Operation().Actor, cluster.ID); err != nil { // the nodes may need their CNI
+		return err
+	}
 	balancer.Update(ctx, o.Runner, run, cluster.ID)
 	if why := o.EndpointProblem(ctx, cluster); why != "" {
 		lost, err := o.isEndpointLost(ctx, run, cluster)

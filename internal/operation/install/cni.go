@@ -5,13 +5,13 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/fleet/addon"
 )
 
 // manifestsDelay is how long after the bootstrap a manifest may take to create a CNI, perhaps through a Job or an operator.
 const manifestsDelay = 5 * time.Minute
 
-// notJoinedReason is like NotReadyReason, but returns fleet.NoCNIReason only if Talos is not about to install a CNI.
+// notJoinedReason is like NotReadyReason, but returns fleet.NoCNIReason only if nothing is about to install a CNI.
 func (o *Operations) notJoinedReason(ctx context.Context, s fleet.Server) (string, error) {
 	if why, err := o.NotReadyReason(ctx, s); why != fleet.NoCNIReason || err != nil {
 		return why, err
@@ -20,6 +20,17 @@ func (o *Operations) notJoinedReason(ctx context.Context, s fleet.Server) (strin
 	if err != nil {
 		return "", err
 	}
+	addons, err := o.Store.Addons(ctx, c.ID)
+	if err != nil {
+		return "", err
+	}
+	for _, a := range addons {
+		// The add-on may have been applied just after the node was read.
+		isStarting := a.State == fleet.AddonInstalled && o.Now().Sub(a.AppliedAt) < o.Paced(manifestsDelay)
+		if b, _ := addon.Lookup(a.Name); b.IsCNI && (a.State == fleet.AddonPending || isStarting) {
+			return "add-on " + a.Name + " is not running yet", nil
+		}
+	}
 	planes, err := o.Store.ControlPlanes(ctx, c, fleet.NodeStates...)
 	if err != nil {
 		return "", err
@@ -27,7 +38,7 @@ func (o *Operations) notJoinedReason(ctx context.Context, s fleet.Server) (strin
 
 	isNew := c.BootstrappedAt.IsZero() || o.Now().Sub(c.BootstrappedAt) < o.Paced(manifestsDelay)
 	for _, plane := range planes {
-		switch facts, err := o.joinFacts(ctx, plane.ID); {
+		switch facts, err := o.JoinFacts(ctx, plane.ID); {
 		case err != nil:
 			return "", err
 		case facts.HasFlannel:
@@ -37,16 +48,4 @@ func (o *Operations) notJoinedReason(ctx context.Context, s fleet.Server) (strin
 		}
 	}
 	return fleet.NoCNIReason, nil
-}
-
-func (o *Operations) joinFacts(ctx context.Context, serverID string) (machineconfig.JoinFacts, error) {
-	s, err := o.Store.Server(ctx, serverID) // lists lack the hardware facts that patches may use
-	if err != nil {
-		return machineconfig.JoinFacts{}, err
-	}
-	rendered, err := o.Renderer.MachineConfigUnchecked(ctx, s)
-	if err != nil {
-		return machineconfig.JoinFacts{}, err
-	}
-	return machineconfig.ReadJoinFacts(rendered.YAML)
 }

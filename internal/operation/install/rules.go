@@ -84,7 +84,7 @@ func (o *Operations) waitForConfigLabels(ctx context.Context, s fleet.Server, n 
 	if !usesLabels || o.Now().Sub(n.CreatedAt) > o.PacedTimeout(configLabelsDelay) {
 		return nil
 	}
-	facts, err := o.joinFacts(ctx, s.ID)
+	facts, err := o.JoinFacts(ctx, s.ID)
 	if missing, _ := n.MissingLabelsAndTaints(facts.Labels, nil); len(missing) == 0 {
 		return err
 	}

@@ -17,7 +17,7 @@ import (
 func (o *Operations) checkNoUserOperation(ctx context.Context, c fleet.Cluster) error {
 	yielding := []string{
 		verb.DestroyCluster.Kind, verb.Request.Kind, verb.Order.Kind, verb.Install.Kind, verb.Bootstrap.Kind,
-		verb.Firewall.Kind, verb.ReplaceWorker.Kind, verb.Destroy.Kind,
+		verb.Firewall.Kind, verb.ReplaceWorker.Kind, verb.Destroy.Kind, verb.Addons.Kind,
 	}
 	active, err := o.Store.Operations(ctx, store.OperationFilter{ClusterID: c.ID, Active: true, TopLevel: true})
 	for _, op := range active {

@@ -74,6 +74,7 @@ func (r *Reconciler) Run(ctx context.Context) {
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "take up orders", r.Cloud.KeepOrders) })
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "keep groups of workers", r.KeepGroups) })
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "keep load balancers", r.KeepBalancers) })
+	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "start pending add-ons", r.Operations.StartDueAddons) })
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, r.Operations.AlertsDue, "tell people", r.Notify) })
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "summarize hours", r.RecordHours) })
 	wg.Go(func() { r.runLoop(ctx, time.Hour, nil, "compare servers and orders", r.CompareOrders) })

@@ -205,15 +205,8 @@ func (l Leftover) deletes(other metav1.ObjectMeta) bool {
 func (c *Cluster) DeleteLeftover(ctx context.Context, l Leftover) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	background := metav1.DeletePropagationBackground
-	body, err := json.Marshal(metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: new(l.object.GetUID())}, PropagationPolicy: &background})
-	if err != nil {
+	if err := c.deleteObject(ctx, l.path, l.Object, l.object.GetUID()); err != nil {
 		return err
-	}
-	if _, err := doRaw(ctx, c.core.RESTClient().Delete().AbsPath(l.path).Body(body)); err != nil {
-		if err := c.wrapError(ctx, err, "delete %s", l.Object); fleet.KindOf(err) != fleet.NotFound {
-			return err
-		}
 	}
 	patch, err := json.Marshal(map[string]any{"data": map[string]any{l.key: nil}})
 	if err != nil {
@@ -221,6 +214,22 @@ func (c *Cluster) DeleteLeftover(ctx context.Context, l Leftover) error {
 	}
 	if _, err := doRaw(ctx, c.core.RESTClient().Patch(types.MergePatchType).AbsPath(inventoryPath).Body(patch)); err != nil {
 		return c.wrapError(ctx, err, "remove %s from the Talos inventory", l.Object)
+	}
+	return nil
+}
+
+// deleteObject deletes the object with this UID and its dependents. A missing object is no error.
+func (c *Cluster) deleteObject(ctx context.Context, urlPath, name string, uid types.UID) error {
+	body, err := json.Marshal(metav1.DeleteOptions{
+		Preconditions: &metav1.Preconditions{UID: &uid}, PropagationPolicy: new(metav1.DeletePropagationBackground),
+	})
+	if err != nil {
+		return err
+	}
+	if _, err := doRaw(ctx, c.core.RESTClient().Delete().AbsPath(urlPath).Body(body)); err != nil {
+		if err := c.wrapError(ctx, err, "delete %s", name); fleet.KindOf(err) != fleet.NotFound {
+			return err
+		}
 	}
 	return nil
 }

@@ -140,7 +140,8 @@ func setInventoryOwner(o, existing *unstructured.Unstructured, isNew bool) {
 
 func (c *Cluster) serverSideApply(ctx context.Context, urlPath string, body []byte, opts metav1.ApplyOptions) (applied map[string]any, err error) {
 	call := c.core.RESTClient().Patch(types.ApplyPatchType).AbsPath(urlPath).Body(body).
-		Param("fieldManager", talosFieldManager).Param("force", strconv.FormatBool(opts.Force))
+		Param("fieldManager", cmp.Or(opts.FieldManager, talosFieldManager)).
+		Param("force", strconv.FormatBool(opts.Force))
 	for _, stage := range opts.DryRun {
 		call = call.Param("dryRun", stage)
 	}

@@ -48,6 +48,7 @@ func (a *api) routes(h huma.API) {
 	addRoute(a, h, "show-cluster-health", "GET /clusters/{ref}/health", "Check the nodes, etcd and the Kubernetes API of a cluster", a.showClusterHealth)
 	a.etcdRoutes(h)
 	a.gateRoutes(h)
+	a.addonRoutes(h)
 	a.accessRoutes(h)
 	a.policyRoutes(h)
 	a.firewallRoutes(h)

@@ -1,4 +1,4 @@
--- The Helm charts of a cluster. objects is JSON. The archive is kept, so that applying needs no chart repository.
+-- The Helm charts of a cluster. objects and defaults are JSON. With the archive, applying needs no chart repository.
 CREATE TABLE addons (
     cluster_id   TEXT NOT NULL REFERENCES clusters (id) ON DELETE CASCADE,
     name         TEXT NOT NULL,
@@ -15,6 +15,7 @@ CREATE TABLE addons (
     error        TEXT NOT NULL,
     location     TEXT NOT NULL,
     objects      TEXT NOT NULL,
+    defaults     TEXT NOT NULL,
     applied_at   BIGINT NOT NULL,
     revision     BIGINT NOT NULL,
     archive      BYTEA,

@@ -14,6 +14,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/manage/patches"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/addons"
 	"github.com/talos-manager/talos-manager/internal/operation/adopt"
 	"github.com/talos-manager/talos-manager/internal/operation/cloud"
 	"github.com/talos-manager/talos-manager/internal/operation/cluster"
@@ -73,7 +74,7 @@ func New(o Options) (*Core, error) {
 			return o.Sender.Send(ctx, n, notify.Message{Begun: begun, Resolved: resolved})
 		},
 	}
-	c.Manager.Hooks = hooks{c.Cloud, c.Reconciler, o.Sender}
+	c.Manager.Hooks = hooks{c.Cloud, addons.New(r, c.Manager), c.Reconciler, o.Sender}
 	return c, c.SetEngine(r.Kinds(), o.Engine)
 }
 

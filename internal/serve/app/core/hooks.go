@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation/addons"
 	"github.com/talos-manager/talos-manager/internal/operation/cloud"
 	"github.com/talos-manager/talos-manager/internal/operation/reconcile"
 	"github.com/talos-manager/talos-manager/internal/remote/notify"
@@ -12,6 +13,7 @@ import (
 // hooks implements manage.Hooks. The embedded operations provide most methods.
 type hooks struct {
 	*cloud.Operations
+	*addons.Applier
 	reconciler *reconcile.Reconciler
 	sender     *notify.Sender
 }
