@@ -92,7 +92,9 @@ func (p *program) downCommand() *cobra.Command {
 		SuggestFor: []string{"destroy", "delete", "teardown", "uninstall"},
 		Long: `Delete everything in a cluster, whether or not up created it: all servers that the manager ordered, their firewalls, the
 cluster record with its secrets and patches, and the kubectl context. The command shows what it deletes and what is
-still billed afterward, asks for confirmation, and waits. Backup files, volumes and load balancers are kept.
+still billed afterward, asks for confirmation, and waits. Backup files and volumes are kept.
+
+It also deletes the load balancers of Services, and the API load balancer and network that the manager created.
 
 If the cluster has servers that the manager did not create, it refuses before any change, unless you add --wipe.
 
@@ -108,6 +110,7 @@ It finds the manager as up does. After an interruption, run it again.`,
 	f := cmd.Flags()
 	f.BoolVarP(&flags.Yes, "yes", "y", false, "skip the confirmation prompt")
 	f.BoolVar(&flags.Wipe, "wipe", false, "reset and unassign servers that the manager did not create; they are still billed")
+	f.BoolVar(&flags.DeleteVolumes, "delete-volumes", false, "also delete the cluster's CSI volumes, with their data")
 	f.BoolVar(&flags.KeepRecord, "keep-record", false, "keep the cluster record, so that up reuses its secrets and patches")
 	f.DurationVar(&flags.Timeout, "timeout", 0, "exit with 8 after this time, while the work continues; default: no limit")
 	cmd.Flags().BoolVar(&flags.DryRun, "dry-run", false, "only show what it would delete")

@@ -23,5 +23,6 @@ func (c *Cluster) HasSingleEndpoint(controlPlanes []Server) bool {
 func SingleEndpointWarning(cluster string) string {
 	return "The endpoint is a single point of failure: it is the address of one control plane, so kubectl cannot " +
 		"connect while that server is down. Once the cluster is up, point a load balancer (TCP 6443) or a DNS name at " +
-		"all control planes, and run: " + Command("cluster endpoint", cluster, "https://HOST:6443").Command
+		"all control planes, and run: " + Command("cluster endpoint", cluster, "https://HOST:6443").Command +
+		". To create the load balancer at Hetzner, replace the URL with --create-load-balancer."
 }

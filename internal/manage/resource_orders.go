@@ -96,7 +96,9 @@ func (p *Project) CreateResource(
 }
 
 // sendResourceOrder stores the order as sent before the call. It stays so unless the provider rejects the call.
-func (p *Project) sendResourceOrder(ctx context.Context, catalog provider.Catalog, o fleet.ResourceOrder, now time.Time) error {
+func (p *Project) sendResourceOrder(
+	ctx context.Context, catalog provider.Catalog, o fleet.ResourceOrder, now time.Time,
+) error {
 	offer, err := catalog.FindBalancer(o.Location)
 	if err != nil {
 		return err

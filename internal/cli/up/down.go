@@ -116,7 +116,8 @@ func (d *downRun) destroy(ctx context.Context) (client.Operation, error) {
 	if done, err := d.isDone(ctx); done || err != nil { // a replica of an earlier release lacks some of the steps
 		return op, err
 	}
-	return op, fleet.Errorf(fleet.Conflict, "cluster %s is not completely removed", d.cluster.Name).WithHint("%s", d.continueHint())
+	return op, fleet.Errorf(fleet.Conflict, "cluster %s is not completely removed",
+		d.cluster.Name).WithHint("%s", d.continueHint())
 }
 
 func (d *downRun) rejoin(ctx context.Context, id string) (client.Operation, error) {
@@ -126,12 +127,14 @@ func (d *downRun) rejoin(ctx context.Context, id string) (client.Operation, erro
 	}
 	deletesRecord := slices.ContainsFunc(op.Steps, func(s client.Step) bool { return s.Name == verb.DeleteRecordStep })
 	if d.KeepRecord && deletesRecord {
-		return op.Operation, fleet.Errorf(fleet.Conflict, "operation %s is removing cluster %s with its record", id, d.cluster.Name).
+		return op.Operation, fleet.Errorf(fleet.Conflict, "operation %s is removing cluster %s with its record",
+			id, d.cluster.Name).
 			WithHint("wait for it, or cancel it: %s", fleet.Command("operation cancel", id))
 	}
 	deletesVolumes := slices.ContainsFunc(op.Steps, func(s client.Step) bool { return s.Name == verb.DeleteVolumesStep })
 	if d.DeleteVolumes && !deletesVolumes {
-		return op.Operation, fleet.Errorf(fleet.Conflict, "operation %s is removing cluster %s, but keeps its volumes", id, d.cluster.Name).
+		return op.Operation, fleet.Errorf(fleet.Conflict, "operation %s is removing cluster %s, but keeps its volumes",
+			id, d.cluster.Name).
 			WithHint("wait for it, or cancel it: %s", fleet.Command("operation cancel", id))
 	}
 	d.Notef("Cluster %s is already being destroyed: following operation %s.", d.cluster.Name, id)

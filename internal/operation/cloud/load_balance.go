@@ -69,14 +69,17 @@ func (o *Operations) planBalancer(ctx context.Context, req loadBalanceRequest) (
 		return order, err
 	}
 	if limit != "" && order.Agreed.Exceeds(fleet.Price{Net: limit, Currency: order.Agreed.Currency}) {
-		return order, fleet.Errorf(fleet.Refused, "the load balancer costs %s per month, more than the maximum of %s", order.Agreed, limit).
+		return order, fleet.Errorf(fleet.Refused, "the load balancer costs %s per month, more than the maximum of %s",
+			order.Agreed, limit).
 			WithHint("nothing was ordered. Raise --max-monthly to accept that cost")
 	}
 	return order, nil
 }
 
 // placeBalancer chooses the project and location of a Cloud control plane, and checks that all can be targets.
-func (o *Operations) placeBalancer(ctx context.Context, c fleet.Cluster, account string) (order fleet.ResourceOrder, err error) {
+func (o *Operations) placeBalancer(
+	ctx context.Context, c fleet.Cluster, account string,
+) (order fleet.ResourceOrder, err error) {
 	const dedicatedLocation = "fsn1" // all dedicated servers are in its network zone
 	planes, err := o.Store.ControlPlanes(ctx, c, fleet.NodeStates...)
 	if err != nil {
@@ -103,7 +106,8 @@ func (o *Operations) placeBalancer(ctx context.Context, c fleet.Cluster, account
 			s.AccountID, s.Location = a.ID, dedicatedLocation
 		}
 		if offer, _ := catalog.FindBalancer(s.Location); s.AccountID != a.ID || offer.Zone != order.Zone {
-			return order, fleet.Errorf(fleet.Refused, "control plane %s cannot be a target of a load balancer in %s", s.Name, location).
+			return order, fleet.Errorf(fleet.Refused, "control plane %s cannot be a target of a load balancer in %s",
+				s.Name, location).
 				WithHint("targets must be dedicated servers or in the project of account %s, and in zone %s. "+
 					"Use a DNS name as the endpoint instead", a.Name, order.Zone)
 		}
@@ -180,7 +184,8 @@ func (o *Operations) waitForBalancer(ctx context.Context, run *workflow.Run, c f
 func (o *Operations) moveEndpoint(ctx context.Context, run *workflow.Run, req loadBalanceRequest) error {
 	c := req.Cluster
 	if !hasBalancer(c) {
-		return fleet.Errorf(fleet.Refused, "cluster %s no longer has a load balancer", c.Name).WithHint("repeat the command")
+		return fleet.Errorf(fleet.Refused, "cluster %s no longer has a load balancer",
+			c.Name).WithHint("repeat the command")
 	}
 	retry, err := retriedKey.Get(run)
 	if err != nil {
@@ -201,7 +206,8 @@ func (o *Operations) moveEndpoint(ctx context.Context, run *workflow.Run, req lo
 		run.Log(ctx, "the endpoint is %s; existing kubeconfigs keep their old address", c.Cloud.Balancer.Endpoint)
 		return nil
 	case child.State.IsFinal():
-		return fleet.Errorf(fleet.Refused, "the endpoint change %s", operation.DescribeOutcome(child)).WithCause(child.Cause).
+		return fleet.Errorf(fleet.Refused, "the endpoint change %s",
+			operation.DescribeOutcome(child)).WithCause(child.Cause).
 			WithHint("see why: %s. Then continue: %s", fleet.Command("operation show", id), operation.RetryCommand(run))
 	}
 	return o.Wait("the nodes to get the new endpoint", operation.ChildPollInterval)

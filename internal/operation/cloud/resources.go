@@ -54,7 +54,9 @@ func (o *Operations) quoteResources(ctx context.Context, q *quote, p *manage.Pur
 }
 
 // resourcesToCreate returns the kinds that the cluster lacks, and that n or an earlier request has asked for.
-func (o *Operations) resourcesToCreate(ctx context.Context, c fleet.Cluster, n client.NewServers) (kinds []string, err error) {
+func (o *Operations) resourcesToCreate(
+	ctx context.Context, c fleet.Cluster, n client.NewServers,
+) (kinds []string, err error) {
 	addsNetwork, addsBalancer := n.CreateNetwork && c.CloudNetwork == "", n.CreateLoadBalancer && c.LoadBalancer == ""
 	if addsNetwork || c.AwaitsNetwork() {
 		kinds = append(kinds, fleet.NetworkOrder)
@@ -72,7 +74,8 @@ func (o *Operations) resourcesToCreate(ctx context.Context, c fleet.Cluster, n c
 		return nil, fleet.Errorf(fleet.Refused, "cluster %s is not new: %s", c.Name, reason).
 			WithHint("order the servers without a new network or load balancer")
 	case addsBalancer && c.Endpoint != fleet.PendingEndpoint:
-		return nil, fleet.Errorf(fleet.Invalid, "cluster %s has the endpoint %s, so it would not use a new load balancer", c.Name, c.Endpoint).
+		return nil, fleet.Errorf(fleet.Invalid, "cluster %s has the endpoint %s, so it would not use a new load balancer",
+			c.Name, c.Endpoint).
 			WithHint("omit one of them. You can change the endpoint once the cluster is running")
 	}
 	return kinds, err

@@ -96,7 +96,8 @@ func (o *Operations) findDoomed(ctx context.Context, req destroyClusterRequest) 
 		case req.Options.Wipe:
 			d.Wipe = append(d.Wipe, doomed)
 		default:
-			return d, fleet.Errorf(fleet.Refused, "cluster %s has server %s, which the manager does not delete: %s", c.Name, s.Name, own.whyNot).
+			return d, fleet.Errorf(fleet.Refused, "cluster %s has server %s, which the manager does not delete: %s",
+				c.Name, s.Name, own.whyNot).
 				WithHint("nothing was changed. Add --wipe to reset and unassign such servers, or detach them first")
 		}
 	}
@@ -198,7 +199,9 @@ func (o *Operations) projectsOf(ctx context.Context, c fleet.Cluster, servers []
 }
 
 // findStaying lists what is still billed after the destruction. It adds the other resources to d.Delete.
-func (o *Operations) findStaying(ctx context.Context, req destroyClusterRequest, d *doomedCluster) (stays []provider.Resource, err error) {
+func (o *Operations) findStaying(
+	ctx context.Context, req destroyClusterRequest, d *doomedCluster,
+) (stays []provider.Resource, err error) {
 	c := req.Cluster
 	servers, err := o.Store.Servers(rights.Unscoped(ctx), store.ServerFilter{WithoutFacts: true})
 	if err != nil {

@@ -34,7 +34,9 @@ func checkMayDeleteVolumes(ctx context.Context, _ fleet.Operation, input []byte)
 
 // readKubernetesOnce does not wait for the API, because a broken cluster must be removable too. It skips a cluster
 // without control planes: another customer may have the endpoint's address by now.
-func (o *Operations) readKubernetesOnce(ctx context.Context, c fleet.Cluster, read func(context.Context, *kube.Cluster) error) error {
+func (o *Operations) readKubernetesOnce(
+	ctx context.Context, c fleet.Cluster, read func(context.Context, *kube.Cluster) error,
+) error {
 	if planes, err := o.Store.ControlPlanes(ctx, c, fleet.NodeStates...); len(planes) == 0 {
 		return err
 	}
@@ -52,11 +54,37 @@ func (o *Operations) findResources(ctx context.Context, req destroyClusterReques
 		})
 		d.unreachable = err != nil && !req.Cluster.BootstrappedAt.IsZero()
 	}
+	if wasRead := d.Kubernetes.Services != nil && !d.unreachable; !wasRead && !req.Cluster.BootstrappedAt.IsZero() {
+		if err := o.recallKubernetes(ctx, req.Cluster, d); err != nil {
+			return err
+		}
+	}
 	d.Stays, err = o.findStaying(ctx, req, d)
 	return err
 }
 
-func (o *Operations) planTeardown(ctx context.Context, p *manage.Project, req destroyClusterRequest, d doomedCluster) (manage.Teardown, error) {
+// recallKubernetes reuses what an unfinished destruction has read before it began to delete servers.
+func (o *Operations) recallKubernetes(ctx context.Context, c fleet.Cluster, d *doomedCluster) error {
+	earlier, err := o.Store.Operations(ctx, store.OperationFilter{
+		ClusterID: c.ID, Kind: verb.DestroyCluster.Kind, FinishedSince: c.BootstrappedAt,
+		States: []fleet.OperationState{fleet.Failed, fleet.Cancelled},
+	})
+	for _, op := range earlier {
+		plan, _, err := doomedKey.Read(ctx, o.Store, op.ID)
+		if err != nil {
+			return err
+		}
+		if plan.Deleted > 0 && len(plan.Kubernetes.Services)+len(plan.Kubernetes.Volumes) > 0 {
+			d.Kubernetes, d.unreachable = plan.Kubernetes, false
+			return nil
+		}
+	}
+	return err
+}
+
+func (o *Operations) planTeardown(
+	ctx context.Context, p *manage.Project, req destroyClusterRequest, d doomedCluster,
+) (manage.Teardown, error) {
 	orders, err := o.Store.Orders(rights.Unscoped(ctx), store.OrderFilter{AccountID: p.Account.ID})
 	if err != nil {
 		return manage.Teardown{}, err
@@ -91,7 +119,9 @@ func (o *Operations) resourceSteps(options verb.DestroyClusterOptions) (steps []
 }
 
 // deleteResources plans again, so that it keeps a resource that was protected or put to use after the confirmation.
-func (o *Operations) deleteResources(ctx context.Context, run *workflow.Run, req destroyClusterRequest, kind provider.ResourceKind) error {
+func (o *Operations) deleteResources(
+	ctx context.Context, run *workflow.Run, req destroyClusterRequest, kind provider.ResourceKind,
+) error {
 	d, err := doomedKey.Get(run)
 	if err != nil {
 		return err
@@ -139,7 +169,9 @@ func (o *Operations) deleteResource(ctx context.Context, run *workflow.Run, p *m
 }
 
 // closeResourceOrder unlinks the network or load balancer that the manager has ordered, once it does not exist.
-func (o *Operations) closeResourceOrder(ctx context.Context, c fleet.Cluster, d doomedCluster, kind provider.ResourceKind) error {
+func (o *Operations) closeResourceOrder(
+	ctx context.Context, c fleet.Cluster, d doomedCluster, kind provider.ResourceKind,
+) error {
 	orders, err := o.Store.ResourceOrders(ctx, c.ID)
 	i := slices.IndexFunc(orders, func(order fleet.ResourceOrder) bool { return order.Kind == string(kind) })
 	if i < 0 {
