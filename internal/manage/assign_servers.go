@@ -25,6 +25,7 @@ type AssignRequest struct {
 type Addition struct {
 	Cluster fleet.Cluster // without an ID until it is created
 	Members []NewMember   // in the order of the request
+	Setup   Setup         // of a new cluster
 
 	skipsRejected bool
 }
@@ -53,22 +54,36 @@ func (m *Manager) AssignServers(ctx context.Context, actor string, req AssignReq
 	if err := m.planPrivateAddresses(ctx, &a); err != nil {
 		return a, err
 	}
+	if req.NewCluster != nil {
+		if err := m.createTargetCluster(ctx, actor, req, &a); err != nil {
+			return a, err
+		}
+	}
 	if req.DryRun {
 		a.Cluster.Endpoint = a.endpoint()
 		return a, nil
 	}
-
-	if req.NewCluster != nil {
-		n := *req.NewCluster
-		n.Endpoint = a.endpoint()
-		created, err := m.CreateCluster(ctx, actor, n)
-		if err != nil {
-			return a, err
-		}
-		a.Cluster = created
-	}
 	err = m.saveAddition(ctx, actor, &a, m.Assign)
 	return a, err
+}
+
+// createTargetCluster validates the request's new cluster, and creates it unless the request is a dry run.
+func (m *Manager) createTargetCluster(ctx context.Context, actor string, req AssignRequest, a *Addition) (err error) {
+	n, accountID := *req.NewCluster, ""
+	n.Endpoint = a.endpoint()
+	for _, member := range a.Members {
+		if member.Server.Provider == fleet.HetznerCloud {
+			accountID = cmp.Or(accountID, member.Server.AccountID)
+		}
+	}
+	if a.Setup, err = m.previewSetup(ctx, n, accountID); err != nil || req.DryRun {
+		return err
+	}
+	created, err := m.CreateClusterWith(ctx, actor, n, a.Setup, nil)
+	if err == nil {
+		a.Cluster = created
+	}
+	return err
 }
 
 // AssignOrdered is AssignServers for the new server of an order. Its node keeps the ordered name, and Hetzner has chosen

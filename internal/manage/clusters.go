@@ -17,11 +17,24 @@ import (
 // CreateCluster stores a new cluster and generates its secrets unless n.Secrets holds a bundle. The Talos version defaults to
 // DefaultTalos, and the Kubernetes version to that Talos release's default.
 func (m *Manager) CreateCluster(ctx context.Context, actor string, n client.NewCluster) (fleet.Cluster, error) {
-	return m.CreateClusterWith(ctx, actor, n, func(*store.Edit, fleet.Cluster) error { return nil })
+	if n.Setup == nil {
+		return m.CreateClusterWith(ctx, actor, n, Setup{}, nil)
+	}
+	setup, err := m.previewSetup(ctx, n, "")
+	if err != nil {
+		return fleet.Cluster{}, err
+	}
+	return m.CreateClusterWith(ctx, actor, n, setup, nil)
 }
 
-// CreateClusterWith is like CreateCluster, and calls also in the transaction that stores the cluster.
-func (m *Manager) CreateClusterWith(ctx context.Context, actor string, n client.NewCluster, also func(*store.Edit, fleet.Cluster) error) (fleet.Cluster, error) {
+// CreateClusterWith is like CreateCluster, with n.Setup already prepared. Unless also is nil, it calls it in the
+// transaction that stores the cluster.
+func (m *Manager) CreateClusterWith(
+	ctx context.Context, actor string, n client.NewCluster, setup Setup, also func(*store.Edit, fleet.Cluster) error,
+) (fleet.Cluster, error) {
+	if err := setup.authorize(ctx); err != nil {
+		return fleet.Cluster{}, err
+	}
 	c, err := m.BuildCluster(ctx, n, time.Time{})
 	if err != nil {
 		return c, err
@@ -33,14 +46,25 @@ func (m *Manager) CreateClusterWith(ctx context.Context, actor string, n client.
 	if n.Firewall {
 		text += ", with a firewall"
 	}
+	for _, p := range setup.contents.Patches {
+		text += ", patch " + p.Name
+	}
+	firewall := fleet.FirewallSettings{On: true}
+	if n.Setup != nil && n.Setup.CNI == fleet.Cilium {
+		firewall.CNI = fleet.Cilium
+	}
+
 	err = m.Store.Edit(ctx, "create cluster "+c.Name, nil, func(e *store.Edit) (err error) {
 		if c, err = e.CreateCluster(ctx, c); err != nil {
 			return err
 		}
 		if n.Firewall {
-			if err := e.SetFirewallSettings(ctx, c.ID, fleet.FirewallSettings{On: true}); err != nil {
+			if err := e.SetFirewallSettings(ctx, c.ID, firewall); err != nil {
 				return err
 			}
+		}
+		if err := setup.save(ctx, e, actor, c); err != nil || also == nil {
+			return err
 		}
 		return also(e, c)
 	})
@@ -62,6 +86,10 @@ func (m *Manager) BuildCluster(ctx context.Context, n client.NewCluster, bootstr
 	if n.Firewall && n.Secrets != "" {
 		return c, fleet.Errorf(fleet.Invalid, "cluster %s has existing secrets, so its nodes may be running, and a firewall could close ports that they use", n.Name).
 			WithHint("create it without the firewall, then enable it to preview which ports close")
+	}
+	if n.Setup != nil && n.Secrets != "" {
+		return c, fleet.Errorf(fleet.Invalid, "cluster %s has existing secrets, but setup is only for new clusters", n.Name).
+			WithHint("create it without setup, then add the patches and add-ons")
 	}
 	if n.TalosVersion == "" {
 		n.TalosVersion = m.DefaultTalos(ctx)

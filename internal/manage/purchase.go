@@ -28,7 +28,7 @@ type Purchase struct {
 
 	// WithControlPlane is set if the same request orders a control plane.
 	WithControlPlane bool
-	// Records and Servers replace the saved ones in a plan of files. Otherwise they are nil.
+	// Records and Servers replace the saved ones unless they are nil. Only a plan of files sets Servers.
 	Records *store.Records
 	Servers []fleet.Server
 }
@@ -72,7 +72,7 @@ func (m *Manager) PreviewCluster(ctx context.Context, n client.NewCluster) (flee
 	if err != nil {
 		return fleet.Cluster{}, err
 	}
-	n.Secrets, n.Firewall = string(secrets), false
+	n.Secrets, n.Firewall, n.Setup = string(secrets), false, nil
 	return m.BuildCluster(ctx, n, time.Time{})
 }
 

@@ -39,7 +39,8 @@ func (u *upRun) retryFailedAddons(ctx context.Context) error {
 			continue
 		}
 		u.Notef("Retrying add-on %s.", a.Name)
-		plan, err := u.client.ChangeAddon(ctx, u.cluster.ID, a.Name, client.AddonChange{Action: client.AddonUpgrade})
+		change := client.AddonChange{Action: client.AddonUpgrade, TokenConsent: u.flags.Setup.TokenConsent}
+		plan, err := u.client.ChangeAddon(ctx, u.cluster.ID, a.Name, change)
 		if err == nil && plan.Operation != nil { // if it fails, the add-on shows why
 			_, err = u.client.WaitOperation(ctx, plan.Operation.ID, func(client.Event) {})
 		}

@@ -37,7 +37,7 @@ func (u *upRun) confirm(ctx context.Context, w upWork) error {
 		return missingConfirmation(ordered > 0)
 	case ordered > 0:
 		what := fleet.FormatCount(ordered, "server")
-		if w.request.CreateLoadBalancer {
+		if slices.ContainsFunc(w.quote.Resources, func(r client.QuotedResource) bool { return r.Kind == fleet.BalancerOrder }) {
 			what += " and a load balancer"
 		}
 		return u.ConfirmYes(ctx, fmt.Sprintf("Create %s for %s per month?", what, sum))

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/addon"
@@ -147,7 +148,7 @@ func (u *upRun) proposeProduction(ctx context.Context, w *orderWork) error {
 		return ctx.Err()
 	}
 
-	u.Notef("\nThe production setup adds:\n%s", term.StripControlChars(describeOffer(setup, offer.quote, w.quote)))
+	u.Notef("\nThe production setup adds:\n%s\n", term.StripControlChars(describeOffer(setup, offer.quote, w.quote)))
 	if accepted, err := u.askDefaultYes(ctx, "Use the production setup?"); err != nil || !accepted {
 		return err
 	}
@@ -156,6 +157,8 @@ func (u *upRun) proposeProduction(ctx context.Context, w *orderWork) error {
 	u.Notef("")
 	err = u.confirmToken(ctx, offer.quote.TokenWarning)
 	if _, declined := errors.AsType[*term.UsageError](err); !declined {
+		notShownYet := func(note string) bool { return slices.Contains(w.quote.Notes, note) }
+		offer.quote.Notes = lists.Filter(offer.quote.Notes, notShownYet)
 		*w = offer
 		return err
 	}

@@ -58,6 +58,11 @@ func describeOffer(s SetupFlags, production, plain client.Quote) string {
 		lines.add(name, builtin.Description)
 	}
 	lines.add("monthly cost", fleet.Price(production.Monthly).String()+" in total", "instead of "+plain.Monthly.Net+" net")
+	for _, note := range production.Notes {
+		if !slices.Contains(plain.Notes, note) {
+			lines = append(lines, "", term.WrapText(note, term.MaxTextWidth))
+		}
+	}
 	return strings.Join(lines, "\n")
 }
 

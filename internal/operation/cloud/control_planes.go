@@ -68,7 +68,7 @@ func (o *Operations) checkHasControlPlane(ctx context.Context, p manage.Purchase
 	case planes.expected() == 0:
 		order := createCommand(c, fleet.ControlPlane, 1, p.Type, p.Locations[0])
 		err := fleet.Errorf(fleet.Refused, "cannot order workers: cluster %s has no control plane", c.Name)
-		if p.Records != nil {
+		if p.Servers != nil {
 			return err.WithHint("add a Server with the role controlplane. Or apply the files without this node pool, and order one: %s", order)
 		}
 		return err.WithHint("assign a control plane first, or order one: %s", order)

@@ -68,7 +68,7 @@ func (o *Operations) storeOrders(ctx context.Context, actor string, n client.New
 	if n.NewCluster != nil {
 		newCluster := *n.NewCluster
 		newCluster.Endpoint = cmp.Or(newCluster.Endpoint, fleet.PendingEndpoint)
-		out.Cluster, err = o.Manager.CreateClusterWith(ctx, actor, newCluster, addOrders)
+		out.Cluster, err = o.Manager.CreateClusterWith(ctx, actor, newCluster, q.setup, addOrders)
 	} else if out.Cluster, err = o.Store.Cluster(ctx, q.clusterID); err == nil {
 		err = o.Store.Edit(ctx, "order servers for "+q.Cluster, nil, func(e *store.Edit) error { return addOrders(e, out.Cluster) })
 	}

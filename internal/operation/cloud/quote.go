@@ -28,6 +28,7 @@ type quote struct {
 	clusterID string // meaningless for a new cluster
 	batches   []Batch
 	replaced  []fleet.Order
+	setup     manage.Setup
 	resources []fleet.ResourceOrder
 }
 
@@ -67,6 +68,10 @@ func (o *Operations) quote(ctx context.Context, n client.NewServers) (q quote, e
 	for _, order := range q.replaced {
 		q.Replaces = append(q.Replaces, DescribeOrder(order, c.Name))
 	}
+	if q.setup, err = o.Manager.PrepareSetup(ctx, p.Cluster, n.NewCluster, a.ID); err != nil {
+		return quote{}, err
+	}
+	p.Records, q.TokenWarning, q.Notes = q.setup.Records, q.setup.TokenWarning, append(q.Notes, q.setup.Notes...)
 	for _, b := range []Batch{
 		{Count: n.ControlPlanes, Prefix: cmp.Or(n.Name, c.Name+"-control-plane"), OrderSpec: fleet.OrderSpec{Role: fleet.ControlPlane, Type: cmp.Or(n.ControlPlaneType, n.Type)}},
 		{Count: n.Workers, Prefix: cmp.Or(n.Name, c.Name+"-worker"), OrderSpec: fleet.OrderSpec{Role: fleet.Worker, Type: n.Type}},

@@ -12,7 +12,10 @@ import (
 )
 
 func (a *api) showVersion(context.Context, *empty) (*body[client.Version], error) {
-	return &body[client.Version]{client.Version{Version: a.Version, Commit: vcsRevision(), Talos: machineconfig.NewestTalos(), Kubernetes: machineconfig.DefaultKubernetes()}}, nil
+	return &body[client.Version]{client.Version{
+		Version: a.Version, Commit: vcsRevision(), ClusterSetup: true,
+		Talos: machineconfig.NewestTalos(), Kubernetes: machineconfig.DefaultKubernetes(),
+	}}, nil
 }
 
 func (a *api) listTalosReleases(ctx context.Context, _ *empty) (*body[client.List[string]], error) {

@@ -40,11 +40,11 @@ func productionFields() []page.Field {
 	return append(fields, ticked("schedule", "Without workers, run workloads on the control planes", ""))
 }
 
-// parseSetup completes the request for a new cluster. An existing network or load balancer replaces a new one.
+// parseSetup completes the request for a new cluster. An existing network or endpoint replaces a new one.
 func parseSetup(form url.Values, n *client.NewServers) {
 	isTicked := func(name string) bool { return field.IsTrue(form.Get(name)) }
 	n.CreateNetwork = isTicked("createNetwork") && n.NewCluster.CloudNetwork == ""
-	n.CreateLoadBalancer = isTicked("createLoadBalancer") && n.NewCluster.LoadBalancer == ""
+	n.CreateLoadBalancer = isTicked("createLoadBalancer") && n.NewCluster.LoadBalancer == "" && n.NewCluster.Endpoint == ""
 	n.NewCluster.Setup = &client.ClusterSetup{
 		Addons:                  lists.Filter(addon.Production(), isTicked),
 		CNI:                     form.Get("cni"),
@@ -81,7 +81,7 @@ func setupWarnings(n client.NewServers) (warnings []string) {
 }
 
 func resourceTitle(r client.QuotedResource) string {
-	if r.Kind == "network" {
+	if r.Kind == fleet.NetworkOrder {
 		return "Private network"
 	}
 	return "API load balancer"
