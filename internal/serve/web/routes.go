@@ -149,6 +149,7 @@ func (s *site) pages() map[string]page.PageRoute {
 		"/rules/{id}/on":          page.Show("update-rule", s.configs.RuleSwitchPage(false)),
 		"/rules/{id}/off":         page.Show("update-rule", s.configs.RuleSwitchPage(true)),
 	}
+	maps.Copy(all, s.addonPages())
 	maps.Copy(all, s.firewallPages())
 	maps.Copy(all, s.cloudPages())
 	for path, route := range s.verbs.Pages() {
@@ -163,6 +164,13 @@ func (s *site) pages() map[string]page.PageRoute {
 		}
 	}
 	return all
+}
+
+func (s *site) addonPages() map[string]page.PageRoute {
+	return map[string]page.PageRoute{
+		"/clusters/{ref}/addons":        page.Show("list-addons", s.clusters.LoadAddonsPage),
+		"/clusters/{ref}/addons/change": page.Show("change-addon", s.clusters.LoadAddonChangePage),
+	}
 }
 
 func (s *site) firewallPages() map[string]page.PageRoute {
@@ -342,6 +350,7 @@ func (s *site) clusterActions() map[string]page.FormRoute {
 		"POST /clusters/{ref}/etcd/disarm":         page.Do("disarm-etcd", s.clusters.DisarmEtcdAlarms),
 		"POST /clusters/{ref}/etcd/remove":         page.Do("remove-etcd-member", s.clusters.RemoveEtcdMember),
 		"POST /clusters/{ref}/approval":            page.Do("set-approval", s.clusters.SetApproval),
+		"POST /clusters/{ref}/addons/change":       page.Do("change-addon", s.clusters.ChangeAddon),
 		"POST /clusters/{ref}/firewall/on":         page.Do("set-firewall", s.clusters.SetFirewall),
 		"POST /clusters/{ref}/firewall/off":        page.Do("set-firewall", s.clusters.SwitchFirewallOff),
 		"POST /clusters/{ref}/firewall/check":      page.Do("check-firewall", s.clusters.CheckFirewall),

@@ -43,6 +43,7 @@ func tabs() []page.Tab {
 		{Name: "Overview"},
 		{Name: "History", Path: "/history"},
 		{Name: "Backups", Path: "/backups"},
+		{Name: "Add-ons", Path: "/addons"},
 		{Name: "Firewall", Path: "/firewall"},
 		{Name: "Access", Path: "/access"},
 		{Name: "Settings", Path: "/settings"},

@@ -88,6 +88,7 @@ func clusterPageHits(c fleet.Cluster) []hit {
 	return []hit{
 		{Icon: "cluster", Title: "History of " + c.Name, Href: base + "/history", Keywords: "roll-outs rollouts outages changes"},
 		{Icon: "cluster", Title: "Backups of " + c.Name, Href: base + "/backups", Keywords: "snapshots etcd s3 bucket schedule plan"},
+		{Icon: "cluster", Title: "Add-ons of " + c.Name, Href: base + "/addons", Keywords: "addons helm hccm csi metrics cilium"},
 		{Icon: "cluster", Title: "Firewall of " + c.Name, Href: base + "/firewall", Keywords: "own custom rules ports open closed check test reach mtu"},
 		{Icon: "cluster", Title: "Access to " + c.Name, Href: base + "/access", Keywords: "talosconfig secrets certificates outstanding credentials"},
 		{Icon: "settings", Title: "Settings of " + c.Name, Href: base + "/settings", Keywords: "mtu vswitch schematic versions"},

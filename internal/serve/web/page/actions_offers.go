@@ -145,6 +145,10 @@ func clusterOffers(subject Subject) (all []offer) {
 		handWritten{"cluster bootstrap", "bootstrap-cluster", "Bootstrap etcd…", "Bootstrap etcd of %s", at + "bootstrap", "start", !runs}.offer(c.Name),
 		handWritten{"cluster endpoint", "set-cluster-endpoint", "Change endpoint…", "Change the endpoint of %s", at + "endpoint", "address api dns load balancer", true}.offer(c.Name),
 		handWritten{"cluster firewall on", "set-firewall", "Configure firewall…", "Configure the firewall of %s", at + "firewall/on", "enable set switch on change open close ports", true}.offer(c.Name),
+		handWritten{
+			"addon install", "change-addon", "Install add-on…", "Install an add-on in %s", at + "addons/change",
+			"addon helm chart", true,
+		}.offer(c.Name),
 		handWritten{"cluster adopt", "adopt-nodes", "Adopt nodes…", "Adopt the nodes of %s", at + "adopt", "take over running import", true}.offer(c.Name),
 		handWritten{"cluster delete", "delete-cluster", "Delete cluster…", "Delete %s", at + "delete", "remove forget destroy", true}.offer(c.Name).losingData(),
 	)

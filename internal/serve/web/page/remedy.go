@@ -158,6 +158,8 @@ func remedyPage(remedy fleet.Remedy) Option {
 		return Option{cluster + "/settings", "Edit cluster…"}
 	case "etcd status", "etcd members", "etcd alarms", "etcd remove":
 		return Option{cluster + "/settings#cluster-etcd", "View etcd members"}
+	case "addon list", "addon install", "addon upgrade", "addon remove", "addon detach":
+		return Option{cluster + "/addons", "View add-ons"}
 	case "cluster firewall":
 		return firewallRemedyPage(remedy)
 	case "cluster backup plan", "cluster backup list":

@@ -150,3 +150,8 @@ func warningNotice(w patches.BrokenGroup) page.Notice {
 func configWarningNotice(w error) page.Notice {
 	return page.Notice{Tone: page.Attention, Text: fleet.Capitalize(w.Error()), Hint: fleet.HintOf(w), Locations: fleet.LocationsOf(w)}
 }
+
+// ClassifyLines prepares lines that start with +, - or ~ for DiffBox.
+func ClassifyLines(lines []string) []DiffLine {
+	return lists.Map(lines, func(line string) DiffLine { return DiffLine{diffClass(line), line} })
+}
