@@ -32,9 +32,9 @@ func (a *addonChange) allFlags() *cobra.Command {
 	cmd := &cobra.Command{Long: addonHelp}
 	f := cmd.Flags()
 	f.StringVar(&a.change.Repository, "repo", "", "URL of the Helm chart repository; not needed for built-in add-ons")
-	f.StringVar(&a.change.Chart, "chart", "", "chart name in that repository")
+	f.StringVar(&a.change.Chart, "chart", "", "chart name in that repository; default: NAME")
 	f.StringVar(&a.change.Version, "version", "", "chart version; default: the installed or recommended one")
-	f.StringVarP(&a.change.Namespace, "namespace", "n", "", "namespace to install into")
+	f.StringVarP(&a.change.Namespace, "namespace", "n", "", "namespace of a chart that is not built in; default: NAME")
 	f.StringSliceVarP(&a.valuesFiles, "values", "f", nil,
 		"values file, or - for stdin; replaces your saved values (repeatable; later files win)")
 	f.BoolVar(&a.change.ShareToken, "share-token", false, term.ShareTokenUsage)

@@ -21,8 +21,8 @@ const maxAddons = 32 // per cluster
 type AddonTarget struct {
 	Cluster   fleet.Cluster // it may not be stored yet
 	AccountID string        // the Cloud project whose token is shared; "" derives it from the cluster
-	// SkipUnchanged takes an add-on whose record matches the request as unchanged, without looking for drift.
-	SkipUnchanged bool
+
+	staged *fleetState // the records as files define them; nil for the stored ones
 }
 
 // AddonRequest is a change to a named add-on.
@@ -86,9 +86,6 @@ func (e *AddonEdit) prepare(ctx context.Context, req AddonRequest) (plan client.
 	}
 	if w.Addon, err = addon.Change(c, w.old, req.AddonChange); err != nil {
 		return plan, err
-	}
-	if e.target.SkipUnchanged && w.keepsRecord() && !e.m.hasOutdatedToken(ctx, w.old) {
-		return client.AddonPlan{Addon: describeAddon(ctx, w.old), Unchanged: true}, nil
 	}
 	if err := e.checkMayPreview(ctx, req); err != nil {
 		return plan, err

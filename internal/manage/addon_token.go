@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -57,13 +58,17 @@ func (e *AddonEdit) tokenAccount(ctx context.Context, currentID string) (fleet.A
 	if err != nil {
 		return fleet.Account{}, err
 	}
-	accounts = lists.Filter(accounts, func(a fleet.Account) bool { return a.Provider == fleet.HetznerCloud })
 	var servers []fleet.Server
 	if c.ID != "" {
 		if servers, err = e.m.Store.Servers(ctx, store.ServerFilter{ClusterID: c.ID, WithoutFacts: true}); err != nil {
 			return fleet.Account{}, err
 		}
 	}
+	if st := e.target.staged; st != nil {
+		accounts, servers = slices.Collect(maps.Values(st.accounts)), slices.Collect(maps.Values(st.servers))
+		servers = lists.Filter(servers, func(s fleet.Server) bool { return s.Assignment.ClusterID == c.ID })
+	}
+	accounts = lists.Filter(accounts, func(a fleet.Account) bool { return a.Provider == fleet.HetznerCloud })
 
 	for _, ids := range [][]string{
 		{e.target.AccountID},

@@ -65,6 +65,11 @@ func saveStaged(ctx context.Context, stage func() (*applier, error)) (FilesPlan,
 		if err := a.checkConsent(); err != nil {
 			return FilesPlan{}, err
 		}
+		for _, edit := range a.addonEdits {
+			if err := edit.Authorize(ctx); err != nil {
+				return FilesPlan{}, err
+			}
+		}
 		if len(a.tests) > 0 && !tested {
 			if err = a.tryWrites(ctx); err == nil && len(a.refusals) == 0 {
 				a.runTests(ctx)
@@ -98,11 +103,12 @@ type applier struct {
 	changed map[string]bool             // IDs of the records that the plan compares: staged without a refusal, or pruned
 	current fleetfile.Source            // the document that is being staged
 
-	needsSecrets bool // it sets the secrets of a cluster, or the key with which its backups can be read
+	needsSecrets bool // it sets the secrets or add-ons of a cluster, or the key with which its backups can be read
 
 	importedClusters []string // names of the new clusters that come with their secrets
 	groupPlans       []*groupPlan
-	monthly          fleet.Price // of the groups whose price needs a yes
+	addonEdits       []*AddonEdit // in the order of plan.Addons
+	monthly          fleet.Price  // of the groups whose price needs a yes
 
 	writes []fileWrite
 	tests  []fileTest
@@ -166,6 +172,9 @@ func (a *applier) stageDocuments(ctx context.Context, docs fleetfile.Fleet) (err
 	stageEach(ctx, a, docs.WorkerGroups, a.stageGroup)
 	a.stageRules(ctx, docs.Rules)
 	stageEach(ctx, a, docs.Notifiers, a.stageNotifier)
+	if len(a.refusals) == 0 {
+		stageEach(ctx, a, docs.Clusters, a.stageAddons)
+	}
 	if a.imported == nil {
 		a.stageAbsent(ctx)
 	} else {
@@ -310,6 +319,7 @@ func (a *applier) save(ctx context.Context) error {
 	if err == nil {
 		a.m.recordImageDrift(ctx, store.ServerFilter{})
 		a.probeNewClusters(ctx)
+		a.startAddons(ctx)
 		for _, p := range a.groupPlans {
 			a.m.keepGroup(ctx, p)
 		}

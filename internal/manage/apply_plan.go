@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -141,6 +142,11 @@ func (a *applier) fingerprint(changes []client.RecordChange) string {
 	}
 	sum := sha256.New()
 	_ = json.NewEncoder(sum).Encode([]any{a.before.Version.Records, changes, nodes}) // plain data always encodes
+	for _, edit := range a.addonEdits {
+		for _, w := range edit.writes {
+			fmt.Fprintln(sum, w.Name, w.old.Revision, w.Digest, edit.TokenWarning)
+		}
+	}
 	return hex.EncodeToString(sum.Sum(nil))
 }
 

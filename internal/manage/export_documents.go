@@ -195,7 +195,7 @@ func (x *exporter) cluster(c fleet.Cluster) fleetfile.Cluster {
 		Layer:         x.layer(id, fileLayer{fleet.ScopeCluster, c.ID, ""}),
 		ControlPlanes: x.layer(id, fileLayer{fleet.ScopeRole, c.ID, fleet.ControlPlane}),
 		Workers:       x.layer(id, fileLayer{fleet.ScopeRole, c.ID, fleet.Worker}),
-		Policy:        x.policy(x.policies[c.ID]), Gates: map[string]client.NewGate{},
+		Policy:        x.policy(x.policies[c.ID]), Gates: map[string]client.NewGate{}, Addons: x.addonDocuments(id, c.ID),
 	}
 	if fleet.IsNewerMinor(c.NextTalos(), c.ConfigFormVersion()) {
 		doc.ConfigForm = c.ConfigFormVersion()

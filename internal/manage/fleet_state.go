@@ -25,6 +25,8 @@ type fleetState struct {
 	backups   map[string]fleet.BackupPlan
 	firewalls map[string]fleet.FirewallSettings
 
+	addons map[string]map[string]fleet.Addon // by the cluster's ID, then by name; including removed and detached ones
+
 	orderedByGroup map[string]bool // by the server's ID
 
 	parts map[string]map[string]fleet.FilePart // by the record's ID, then by path
@@ -74,7 +76,13 @@ func (m *Manager) loadState(ctx context.Context) (st *fleetState, err error) {
 
 func (m *Manager) loadClusterSettings(ctx context.Context, st *fleetState) (err error) {
 	st.policies, st.gates, st.backups = map[string]fleet.Policy{}, map[string][]fleet.Gate{}, map[string]fleet.BackupPlan{}
+	st.addons = map[string]map[string]fleet.Addon{}
 	for id := range st.Clusters {
+		addons, err := m.Store.AllAddons(ctx, id)
+		if err != nil {
+			return err
+		}
+		st.addons[id] = lists.KeyBy(addons, func(a fleet.Addon) string { return a.Name })
 		if st.policies[id], err = m.Store.Policy(ctx, id); err != nil {
 			return err
 		}
@@ -110,6 +118,7 @@ func (st *fleetState) clone() *fleetState {
 		Records: st.Clone(), accounts: maps.Clone(st.accounts), servers: maps.Clone(st.servers), notifiers: maps.Clone(st.notifiers),
 		rules: slices.Clone(st.rules), policies: maps.Clone(st.policies), gates: maps.Clone(st.gates), backups: maps.Clone(st.backups),
 		firewalls: maps.Clone(st.firewalls), groups: maps.Clone(st.groups), orderedByGroup: st.orderedByGroup, parts: maps.Clone(st.parts),
+		addons: maps.Clone(st.addons),
 	}
 }
 
