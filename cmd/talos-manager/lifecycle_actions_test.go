@@ -194,7 +194,7 @@ func (c *clusterModel) downAtRandom() {
 	case way == 1:
 		c.down("--keep-record")
 	default:
-		c.down()
+		c.down(pick(c.rand, "--delete-volumes", "--delete-volumes=false"))
 	}
 }
 
@@ -220,6 +220,7 @@ func (c *clusterModel) remove(command ...string) {
 	for _, m := range members {
 		c.allow(1, m.Name, deleted, wiped)
 	}
+	doomed := c.allowDeletions(command)
 	c.size, c.poolSize, c.hasPool, c.hasSpare = 0, 0, false, false
 	c.change(func() error {
 		_, err := c.manager.client.Cluster(c.t.Context(), c.name)
@@ -232,6 +233,9 @@ func (c *clusterModel) remove(command ...string) {
 		return c.verifySize()
 	}, command...)
 
+	if !c.inherited && !c.isBroken {
+		c.wantDeleted(doomed)
+	}
 	c.checkBilledResources()
 	orphans := c.cli("orphan", "list")
 	for _, m := range members {
@@ -249,9 +253,12 @@ func (c *clusterModel) remove(command ...string) {
 	for _, m := range c.machines(c.name + "-*") {
 		c.deleteAtProvider(m)
 	}
-	c.inherited = false
-	if !c.hasRecord {
-		c.network = ""
+	c.deleteOrphanedResources()
+	c.inherited, c.isBroken = false, false
+	if c.hasRecord {
+		c.network = c.record().CloudNetwork
+	} else {
+		c.network, c.hasCiliumAddon = "", false
 	}
 }
 

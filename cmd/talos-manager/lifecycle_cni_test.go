@@ -102,7 +102,7 @@ func (c *clusterModel) createWithoutCNI(firewall string) {
 }
 
 func (c *clusterModel) hasOwnCNI() bool {
-	return slices.ContainsFunc(c.nodes(), func(n talosnode.State) bool {
+	return !c.hasCiliumAddon && slices.ContainsFunc(c.nodes(), func(n talosnode.State) bool {
 		return n.ControlPlane && n.Config.K8sFlannelCNIConfig() == nil
 	})
 }
@@ -116,7 +116,7 @@ func (c *clusterModel) installCNI() {
 }
 
 func (c *clusterModel) cniPort() uint16 {
-	if c.hasOwnCNI() {
+	if c.hasOwnCNI() || c.hasCiliumAddon {
 		return 8472 // Cilium's VXLAN
 	}
 	return simulator.FlannelPort

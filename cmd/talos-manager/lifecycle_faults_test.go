@@ -26,6 +26,7 @@ func (l *lifecycle) loseResponses() {
 	for _, route := range []string{
 		"POST /servers", "PUT /servers/*", "DELETE /servers/*", "POST /servers/*/actions/*",
 		"POST /firewalls", "DELETE /firewalls/*", "POST /firewalls/*/actions/*",
+		"POST /networks", "DELETE /networks/*", "POST /load_balancers", "DELETE /load_balancers/*", "DELETE /volumes/*",
 	} {
 		method, path, _ := strings.Cut(route, " ")
 		l.sim.Cloud.Inject(hetzner.Fault{Method: method, Path: path, Body: hetzner.Dropped})
@@ -106,6 +107,7 @@ func (c *clusterModel) powerOffPoolMember() {
 // breakAnyNode powers a node off, or deletes its server, and leaves it at that.
 func (c *clusterModel) breakAnyNode() {
 	m := pick(c.rand, c.members()...)
+	c.isBroken = true
 	if m.Kind == world.Dedicated || pick(c.rand, true, false) {
 		c.powerOff(m)
 		return

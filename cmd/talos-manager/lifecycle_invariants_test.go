@@ -17,9 +17,10 @@ import (
 
 // oracle tracks what happens to servers in the simulator, and what the user has consented to in this step.
 type oracle struct {
-	consents []consent
-	seen     map[string]bool           // purchases and deletions that had consent
-	volumes  map[*world.Machine]string // the GUID of each node's EPHEMERAL partition, which every wipe changes
+	consents  []consent
+	seen      map[string]bool           // purchases and deletions that had consent
+	volumes   map[*world.Machine]string // the GUID of each node's EPHEMERAL partition, which every wipe changes
+	resources map[string]cloudResource  // at the last check
 }
 
 // A harm needs the user's consent.
@@ -74,6 +75,7 @@ func (l *lifecycle) checkInvariants() {
 	l.must(os.RemoveAll(filepath.Join(l.home, "export")))
 	l.cli("export", "--to", "export")
 	l.checkNoGeneratedPatches()
+	l.checkTokenIsSecret()
 	l.cli("plan", "-f", "export", "--exit-code")
 }
 
@@ -85,6 +87,7 @@ func (l *lifecycle) checkNoPanic() {
 
 // checkConsent fails if the manager has bought or deleted more than the user allowed.
 func (l *lifecycle) checkConsent() {
+	l.checkResourceConsent()
 	once := func(h harm, e hetzner.LedgerEntry) {
 		if key := fmt.Sprint(h, e.ID); !l.seen[key] {
 			l.seen[key] = true

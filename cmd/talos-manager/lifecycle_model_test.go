@@ -25,6 +25,9 @@ type clusterModel struct {
 	poolSize  int
 	hasSpare  bool
 	inherited bool // an earlier manager created its servers
+
+	hasCiliumAddon bool
+	isBroken       bool // a node is off or deleted, so Kubernetes may not respond
 }
 
 // The versions that upgrades go through, oldest first. Each Talos version supports each Kubernetes version.

@@ -113,7 +113,7 @@ func (c *clusterModel) applyOnNewManager() {
 	c.useEmptyDatabase()
 	c.manager.token = ""
 	c.manager.start()
-	c.cli("apply", "-f", dir, "--yes")
+	c.cli("apply", "-f", dir, "--yes", "--share-token")
 	for _, each := range c.clusters {
 		each.inherited = each.isUp()
 	}

@@ -35,6 +35,15 @@ type action struct {
 var actions = []action{
 	{"up", 12, (*clusterModel).isDown, (*clusterModel).upAtRandom},
 	{"up with its own CNI", 5, (*clusterModel).hasNoRecord, (*clusterModel).upWithOwnCNI},
+	{"up for production", 20, (*clusterModel).canUpForProduction, (*clusterModel).upForProductionAtRandom},
+	{"create a load balancer", 4, (*clusterModel).lacksLoadBalancer, (*clusterModel).createLoadBalancer},
+	{"deploy an application", 8, (*clusterModel).canDeployApp, (*clusterModel).deployApp},
+	{"install an add-on", 3, (*clusterModel).lacksMetrics, (*clusterModel).installAddon},
+	{"upgrade an add-on", 2, (*clusterModel).hasMetrics, (*clusterModel).upgradeAddon},
+	{"remove an add-on", 2, (*clusterModel).hasMetrics, (*clusterModel).removeAddon},
+	{"detach an add-on", 1, (*clusterModel).hasMetrics, (*clusterModel).detachAddon},
+	{"a server outside the network", 2, (*clusterModel).isPrivate, (*clusterModel).refuseSpare},
+	{"each control plane off", 3, (*clusterModel).isHighlyAvailable, (*clusterModel).powerOffEachControlPlane},
 	{"scale the pool", 5, (*clusterModel).isUp, (*clusterModel).scaleAtRandom},
 	{"pause the pool", 2, (*clusterModel).hasPoolMember, (*clusterModel).pausePool},
 	{"delete the pool", 2, (*clusterModel).hasPoolMember, (*clusterModel).deletePool},
@@ -71,6 +80,7 @@ func TestLifecycle(t *testing.T) {
 		seeds = []uint64{*lifecycleSeed}
 	default:
 		t.Run("scenario", runScenario)
+		t.Run("production", runProductionScenario)
 		t.Run("slow", runSlowNodesScenario)
 		t.Run("own-cni", runOwnCNIScenario)
 		t.Run("disaster", runDisasterScenario)
