@@ -20,7 +20,7 @@ build lint soak test test-integration: export GOGC = 400
 build lint soak test test-integration: export GOMEMLIMIT = 3GiB
 test test-integration: export TMPDIR := $(shell sh scripts/tmpdir.sh)
 
-.PHONY: demo test test-integration soak e2e build release bench lint generate screenshots clean
+.PHONY: demo test test-integration soak e2e e2e-hetzner build release bench lint generate screenshots clean
 
 demo: build ## install a cluster on a simulated Hetzner, without an account
 	bin/talos-manager demo
@@ -39,6 +39,10 @@ soak: ## the lifecycle test with new seeds: FOR=30m, DB=sqlite or postgres; SEED
 
 e2e: ## against the real cluster that TALOS_E2E_CONFIG names, a talosconfig: it reboots nodes
 	bash scripts/e2e.sh
+
+e2e-hetzner: build ## the acceptance test, in an empty Hetzner Cloud project: it states the cost and asks first
+	$(GO) build -o bin/acceptance ./test/acceptance
+	bin/acceptance $(ARGS)
 
 build: ## a static binary in bin/
 	$(GO) build -ldflags '-s -w -X main.version=$(VERSION)' -o bin/talos-manager ./cmd/talos-manager
