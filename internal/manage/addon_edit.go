@@ -162,8 +162,8 @@ func (e *AddonEdit) Authorize(ctx context.Context) error {
 	if e.TokenWarning == "" || e.consent.ShareToken {
 		return nil
 	}
-	return fleet.Errorf(fleet.Refused, "storing the Hetzner API token in cluster %s needs your consent", e.target.Cluster.Name).
-		WithHint("%s To agree, add --share-token", e.TokenWarning)
+	return fleet.Errorf(fleet.Refused, "storing the Hetzner API token in cluster %s needs your consent",
+		e.target.Cluster.Name).WithHint("%s To agree, add --share-token", e.TokenWarning)
 }
 
 // Save writes and audits the changes. The error is store.ErrStale if an add-on has changed since they were prepared.

@@ -78,7 +78,8 @@ func (e *AddonEdit) tokenAccount(ctx context.Context, currentID string) (fleet.A
 		{currentID},
 		lists.Map(accounts, func(a fleet.Account) string { return a.ID }),
 	} {
-		if found := lists.Filter(accounts, func(a fleet.Account) bool { return slices.Contains(ids, a.ID) }); len(found) == 1 {
+		found := lists.Filter(accounts, func(a fleet.Account) bool { return slices.Contains(ids, a.ID) })
+		if len(found) == 1 {
 			return found[0], nil
 		}
 	}
@@ -103,7 +104,8 @@ func (e *AddonEdit) tokenWarning(ctx context.Context, account fleet.Account) (st
 	}
 
 	warning := fmt.Sprintf("A Hetzner API token of account %s will be stored in cluster %s. "+
-		"Anyone who can read its Secrets or etcd backups gets full access to the project", account.Name, e.target.Cluster.Name)
+		"Anyone who can read its Secrets or etcd backups gets full access to the project",
+		account.Name, e.target.Cluster.Name)
 	if len(others) > 0 {
 		warning += ", including " + fleet.Plural(len(others), "cluster ", "clusters ") + fleet.JoinAnd(others)
 	}
@@ -127,13 +129,15 @@ func (m *Manager) CheckSecondToken(ctx context.Context, t fleet.SharedToken) err
 		return err
 	}
 
-	isSameProject := len(own)+len(seen) == 0 || slices.ContainsFunc(seen, func(id string) bool { return slices.Contains(own, id) })
+	isSameProject := len(own)+len(seen) == 0 ||
+		slices.ContainsFunc(seen, func(id string) bool { return slices.Contains(own, id) })
 	const hint = "create a Read & Write token in the project of account %s, at https://console.hetzner.cloud"
 	switch {
 	case err != nil:
 		return fleet.Errorf(fleet.Invalid, "check the token for the cluster: %w", err).WithHint(hint, account.Name)
 	case !isSameProject:
-		return fleet.Errorf(fleet.Refused, "the token for the cluster belongs to another project").WithHint(hint, account.Name)
+		return fleet.Errorf(fleet.Refused, "the token for the cluster belongs to another project").
+			WithHint(hint, account.Name)
 	}
 	return nil
 }

@@ -88,7 +88,9 @@ func CheckMayChangeAddon(ctx context.Context, clusterID string, holdsToken bool)
 }
 
 // PlanAddon returns what ChangeAddon would do.
-func (m *Manager) PlanAddon(ctx context.Context, clusterRef, name string, change client.AddonChange) (client.AddonPlan, error) {
+func (m *Manager) PlanAddon(
+	ctx context.Context, clusterRef, name string, change client.AddonChange,
+) (client.AddonPlan, error) {
 	edit, err := m.prepareAddon(ctx, clusterRef, AddonRequest{name, change})
 	if err != nil {
 		return client.AddonPlan{}, err
@@ -113,7 +115,9 @@ func (m *Manager) ChangeAddon(
 	}
 
 	clusterID := edit.target.Cluster.ID
-	err = m.Store.Edit(ctx, "save add-on "+name, nil, func(e *store.Edit) error { return edit.Save(ctx, e, actor, clusterID) })
+	err = m.Store.Edit(ctx, "save add-on "+name, nil, func(e *store.Edit) error {
+		return edit.Save(ctx, e, actor, clusterID)
+	})
 	if err == nil && change.Action != client.AddonDetach {
 		op, err = m.Hooks.StartAddons(ctx, actor, clusterID)
 	}

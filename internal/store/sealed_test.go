@@ -31,7 +31,10 @@ func writeSecrets(t testing.TB, s *store.Store) (read func(t testing.TB, s *stor
 	a := must(s.CreateAccount(ctx, fleet.Account{Name: "a", Provider: fleet.HetznerRobot, Token: secretMarker + " 1", User: secretMarker + " 2", Password: secretMarker + " 3"}))(t)
 	a.Token = secretMarker + " 1b"
 	must(0, s.UpdateAccount(ctx, a))(t)
-	must(s.CreateCluster(ctx, fleet.Cluster{Name: "c", Secrets: []byte(secretMarker + " 4")}))(t)
+	c := must(s.CreateCluster(ctx, fleet.Cluster{Name: "c", Secrets: []byte(secretMarker + " 4")}))(t)
+	addon := fleet.Addon{ClusterID: c.ID, Name: "hccm", State: fleet.AddonPending}
+	addon.Values, addon.Token = secretMarker+" 13", secretMarker+" 14"
+	mustEdit(t, s, func(e *store.Edit) error { return e.SaveAddon(ctx, addon, []byte(secretMarker+" 15")) })
 	cfg := must(s.CreateConfig(ctx, fleet.Config{Name: "base", Contents: contentsWithPatch(secretMarker + " 5")}, "ada"))(t)
 	v := mustSync(t, s, a.ID, "x").Added[0]
 	mustEdit(t, s, func(e *store.Edit) error {
@@ -54,7 +57,9 @@ func writeSecrets(t testing.TB, s *store.Store) (read func(t testing.TB, s *stor
 		server, sshKey := must(s.Layer(ctx, fleet.ScopeServer, v.ID))(t), must(s.EnsureSSHKey(ctx, generateKey))(t)
 		claim := mustClaim(t, s, op.ID, "r", noon)
 		mustWrite(t, s, claim, workflow.Change{Release: true})
+		addon := must(s.Addons(ctx, c.ID))(t)[0]
 		return []string{
+			addon.Values, addon.Token, string(must(s.AddonArchive(ctx, addon))(t)),
 			account.Token, account.User, account.Password, string(cluster.Secrets), config.PatchText("all"), server.PatchText("all"),
 			string(sshKey.Private), string(claim.Input), string(claim.Values["code"]), must(s.EnsureSecret(ctx, "password", "another"))(t),
 			string(must(s.SavedForm(ctx, form))(t)), string(must(s.VolumeConfigs(ctx))(t)[v.ID]),

@@ -141,7 +141,9 @@ func (p *Applier) failDue(ctx context.Context, run *workflow.Run) error {
 	return p.update(ctx, run, fleet.Addon.IsDue, func(a *fleet.Addon) { a.Fail("the change was cancelled") })
 }
 
-func (p *Applier) update(ctx context.Context, run *workflow.Run, match func(fleet.Addon) bool, edit func(*fleet.Addon)) error {
+func (p *Applier) update(
+	ctx context.Context, run *workflow.Run, match func(fleet.Addon) bool, edit func(*fleet.Addon),
+) error {
 	all, err := p.ops.Store.Addons(ctx, run.Operation().ClusterID)
 	for _, a := range lists.Filter(all, match) {
 		edit(&a)

@@ -59,7 +59,9 @@ func (p *Applier) plan(ctx context.Context, k *kube.Cluster, c fleet.Cluster, a 
 	if err != nil {
 		return nil, err
 	}
-	isTokenShared := slices.ContainsFunc(all, func(other fleet.Addon) bool { return other.Name != a.Name && other.Token != "" })
+	isTokenShared := slices.ContainsFunc(all, func(other fleet.Addon) bool {
+		return other.Name != a.Name && other.Token != ""
+	})
 	return out, out.findObsolete(ctx, k, a, isTokenShared)
 }
 
@@ -124,7 +126,11 @@ func (p *plan) findObsolete(ctx context.Context, k *kube.Cluster, a fleet.Addon,
 	}
 
 	for i, o := range p.obsolete {
-		if o.ObjectRef == tokenSecret && (isTokenShared || p.isTakenOver) {
+		switch {
+		case o.keptBecause != "":
+		case p.isTakenOver && a.State == fleet.AddonRemoving: // a tool may not mark the objects that it leaves as they are
+			p.obsolete[i].keptBecause = "another tool has taken over the add-on"
+		case o.ObjectRef == tokenSecret && isTokenShared:
 			p.obsolete[i].keptBecause = "another controller uses the token"
 		}
 	}

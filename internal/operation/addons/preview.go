@@ -10,7 +10,9 @@ import (
 )
 
 // PreviewAddon implements manage.Hooks.
-func (p *Applier) PreviewAddon(ctx context.Context, c fleet.Cluster, a fleet.Addon, archive []byte) (client.AddonPlan, error) {
+func (p *Applier) PreviewAddon(
+	ctx context.Context, c fleet.Cluster, a fleet.Addon, archive []byte,
+) (client.AddonPlan, error) {
 	if c.BootstrappedAt.IsZero() {
 		r, err := p.render(ctx, nil, c, a, archive)
 		out := client.AddonPlan{Notes: []string{"The add-on is applied when the cluster is bootstrapped."}}

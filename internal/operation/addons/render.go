@@ -28,7 +28,9 @@ type rendering struct {
 }
 
 // render needs k only if the cluster is bootstrapped.
-func (p *Applier) render(ctx context.Context, k *kube.Cluster, c fleet.Cluster, a fleet.Addon, archive []byte) (rendering, error) {
+func (p *Applier) render(
+	ctx context.Context, k *kube.Cluster, c fleet.Cluster, a fleet.Addon, archive []byte,
+) (rendering, error) {
 	facts := addon.Facts{
 		Location: a.Location, NetworkID: c.Cloud.Network.ID,
 		TokenRevision: fmt.Sprintf("%.6x", sha256.Sum256([]byte(c.ID+a.Token))),
@@ -70,10 +72,15 @@ func emptyManifest(ref fleet.ObjectRef) map[string]any {
 }
 
 // addClusterFacts adds the facts that only a running cluster has, as far as the add-on uses them.
-func (p *Applier) addClusterFacts(ctx context.Context, k *kube.Cluster, c fleet.Cluster, a fleet.Addon, f *addon.Facts) error {
+func (p *Applier) addClusterFacts(
+	ctx context.Context, k *kube.Cluster, c fleet.Cluster, a fleet.Addon, f *addon.Facts,
+) error {
 	servers, err := p.ops.Store.Servers(ctx, store.ServerFilter{ClusterID: c.ID, WithoutFacts: true})
 	if err != nil {
 		return err
+	}
+	if a.Token != "" && isInOtherProject(c, servers, a.AccountID) {
+		return fleet.Errorf(fleet.Refused, "the saved token is not for the Cloud project of cluster %s", c.Name)
 	}
 	f.Location = cmp.Or(f.Location, mainLocation(servers))
 	nodes := lists.Filter(servers, func(s fleet.Server) bool { return s.IsNode() })
@@ -105,6 +112,15 @@ func (p *Applier) addClusterFacts(ctx context.Context, k *kube.Cluster, c fleet.
 		f.SignedKubelets = f.SignedKubelets && config.SignedKubelet
 	}
 	return nil
+}
+
+// isInOtherProject reports whether a cluster has Cloud servers, but uses nothing of the account. Its servers may have
+// been ordered after the token was saved.
+func isInOtherProject(c fleet.Cluster, servers []fleet.Server, accountID string) bool {
+	cloud := lists.Filter(servers, func(s fleet.Server) bool { return s.Provider == fleet.HetznerCloud })
+	used := lists.Map(cloud, func(s fleet.Server) string { return s.AccountID })
+	used = append(used, c.Cloud.Network.AccountID, c.Cloud.Balancer.AccountID)
+	return len(cloud) > 0 && !slices.Contains(used, accountID)
 }
 
 // mainLocation returns the Hetzner location with the most servers. Robot names a datacenter in it, like FSN1-DC8.

@@ -50,8 +50,12 @@ const (
 	RobotPassword = "secret"
 )
 
-// CloudToken is the token of the simulated Cloud project.
-var CloudToken = hetzner.Token("test")
+// Tokens of the simulated Cloud.
+var (
+	CloudToken        = hetzner.Token("test")
+	SecondCloudToken  = hetzner.Token("second token") // of the same project
+	OtherProjectToken = hetzner.Token("other project")
+)
 
 // Lab is a manager without web UI, API and CLI, on a simulated Hetzner. Tests use it in a testing/synctest bubble, where time
 // passes only while all goroutines wait, so a busy machine causes no timeout.
@@ -91,9 +95,11 @@ func NewWith(t testing.TB, speed float64, rescue rescuehost.Options) *Lab {
 func newWithDatabase(t testing.TB, db storetest.Database, speed float64, rescue rescuehost.Options) *Lab {
 	t.Helper()
 	sim, err := simulator.New(simulator.Options{
-		World:  world.Options{Speed: speed, Seed: 1},
-		Robot:  hetzner.RobotOptions{Logins: []hetzner.Login{{User: RobotUser, Password: RobotPassword}}, SoftwareReset: isOldBoard},
-		Cloud:  hetzner.CloudOptions{Projects: []hetzner.Project{{Token: CloudToken}}},
+		World: world.Options{Speed: speed, Seed: 1},
+		Robot: hetzner.RobotOptions{Logins: []hetzner.Login{{User: RobotUser, Password: RobotPassword}}, SoftwareReset: isOldBoard},
+		Cloud: hetzner.CloudOptions{Projects: []hetzner.Project{
+			{Token: CloudToken, ReadOnlyTokens: []string{SecondCloudToken}}, {Token: OtherProjectToken},
+		}},
 		Rescue: rescue,
 	})
 	if err != nil {

@@ -126,7 +126,9 @@ func (o ChartObject) Apply(ctx context.Context, owner string, manifest map[strin
 	return nil
 }
 
-func (o ChartObject) patch(ctx context.Context, owner string, manifest map[string]any, dryRun ...string) (map[string]any, error) {
+func (o ChartObject) patch(
+	ctx context.Context, owner string, manifest map[string]any, dryRun ...string,
+) (map[string]any, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	wanted := (&unstructured.Unstructured{Object: manifest}).DeepCopy()
