@@ -19,6 +19,12 @@ type WorkerGroup struct {
 	ReplaceAfter string   `json:"replaceAfter" doc:"how long a node may be down before auto-repair replaces it, or never"`
 	Agreed       string   `json:"agreed,omitempty" doc:"maximum monthly price of a new server, as text"`
 
+	Config    string            `json:"config,omitempty" doc:"config of its members; absent: the cluster's"`
+	Schematic string            `json:"schematic,omitempty" doc:"schematic of its members; absent: the cluster's"`
+	Labels    map[string]string `json:"labels,omitempty" doc:"labels of its nodes"`
+	Taints    []string          `json:"taints,omitempty" doc:"taints of its nodes, like dedicated=db:NoSchedule"`
+	Replacing []string          `json:"replacing,omitempty" doc:"members that a roll has yet to replace"`
+
 	Summary     string        `json:"summary" doc:"like: 3 of 5, limit reached"`
 	NextTry     time.Time     `json:"nextTry,omitzero" doc:"next attempt to order the missing servers"`
 	NeedsPerson bool          `json:"needsPerson,omitempty" doc:"it needs manual intervention"`
@@ -67,6 +73,15 @@ type WorkerGroupChange struct {
 	Delete       bool     `json:"delete,omitempty" doc:"scale the pool to 0, and delete it once its servers are gone"`
 	Pause        bool     `json:"pause,omitempty" doc:"stop ordering, repairing and deleting until a change sets count"`
 	GroupConsent
+
+	Config    *string            `json:"config,omitempty" doc:"config of all members; empty: the cluster's"`
+	Schematic *string            `json:"schematic,omitempty" doc:"schematic of all members; empty: the cluster's"`
+	Labels    *map[string]string `json:"labels,omitempty" doc:"replaces the labels that the pool sets on its nodes"`
+	Taints    *[]string          `json:"taints,omitempty" doc:"replaces the taints that the pool sets on its nodes"`
+
+	Roll       bool     `json:"roll,omitempty" doc:"replace the members with new servers, one at a time"`
+	Replace    []string `json:"replace,omitempty" doc:"confirms the members that a roll deletes, from the preview"`
+	CancelRoll bool     `json:"cancelRoll,omitempty" doc:"replace no further members"`
 }
 
 // WorkerGroupPlan describes what a change of a group does.
@@ -77,6 +92,8 @@ type WorkerGroupPlan struct {
 	Does    []string `json:"does" nullable:"false" doc:"what it orders, costs and deletes, as text"`
 	// Change is the request that says yes to this plan.
 	Change WorkerGroupChange `json:"change" doc:"the request that confirms this plan, with the monthly cost and the members to remove"`
+
+	Currency string `json:"currency,omitempty" doc:"currency of the monthly cost, like EUR"`
 }
 
 // WorkerGroups lists the groups of a cluster. It queries no node and no provider.

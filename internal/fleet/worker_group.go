@@ -3,6 +3,8 @@ package fleet
 import (
 	"slices"
 	"time"
+
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 )
 
 // DefaultGroup is the name of a cluster's group of workers if people give none.
@@ -18,7 +20,37 @@ type WorkerGroup struct {
 	Revision  int64 // counts the changes to its settings and members, for optimistic locking
 	GroupSpec
 	GroupProgress
+	NodeSettings
+	Roll GroupRoll
 }
+
+// NodeSettings is what a node pool gives each of its members.
+type NodeSettings struct {
+	ConfigID    string // copied to the member's assignment, like SchematicID; empty: the cluster's
+	SchematicID string
+	Labels      map[string]string
+	Taints      []Taint
+}
+
+// Rule returns the labels and taints as a rule that matches any server.
+func (n NodeSettings) Rule() Rule { return Rule{Labels: n.Labels, Taints: n.Taints} }
+
+// TaintStrings returns the taints in the notation of kubectl. The result is never nil.
+func (n NodeSettings) TaintStrings() []string { return lists.Map(n.Taints, Taint.String) }
+
+// GroupRoll is a user's consent to replace members, one at a time.
+type GroupRoll struct {
+	Members  []string  `json:"members,omitempty"` // IDs of their orders; each stays listed until it has left the pool
+	Replaced int       `json:"replaced,omitempty"`
+	Actor    string    `json:"actor,omitempty"`
+	By       Requester `json:"by,omitzero"`
+}
+
+// Active reports whether any member has yet to be replaced.
+func (r GroupRoll) Active() bool { return len(r.Members) > 0 }
+
+// Includes reports whether a member has yet to be replaced.
+func (r GroupRoll) Includes(memberID string) bool { return slices.Contains(r.Members, memberID) }
 
 // GroupSpec holds the settings of a group.
 type GroupSpec struct {
@@ -69,6 +101,7 @@ type GroupHold struct {
 	RetryAt     time.Time `json:"retryAt,omitzero"`
 	NeedsPerson bool      `json:"needsPerson,omitempty"`
 	Hint        Advice    `json:"hint,omitzero"`
+	Transient   bool      `json:"transient,omitempty"` // it should end soon, so --wait keeps waiting
 
 	// Paused is set by a user, or if the pool's records may be stale. It then does nothing until a user resumes it.
 	Paused bool `json:"paused,omitempty"`

@@ -18,6 +18,8 @@ import (
 func (x *exporter) group(g fleet.WorkerGroup) fleetfile.WorkerGroup {
 	_, header := x.register(kindWorkerGroup, x.groupName(g), g.ID)
 	doc := fleetfile.WorkerGroup{Header: header, Account: x.accounts[g.AccountID].Name, Type: g.Type, Locations: g.Locations, Count: g.Count}
+	doc.Config, doc.Schematic = x.configName(g.ConfigID), x.Schematics[g.SchematicID].Name
+	doc.Labels, doc.Taints = g.Labels, g.TaintStrings()
 	if g.ReplaceAfter != defaultReplaceAfter {
 		doc.ReplaceAfter = replaceAfterText(g.ReplaceAfter)
 	}
@@ -34,9 +36,9 @@ func (m *Manager) loadGroups(ctx context.Context, st *fleetState) error {
 		return err
 	}
 	orders, err := m.Store.Orders(ctx, store.OrderFilter{Open: true})
-	st.groups, st.orderedByGroup = lists.KeyBy(groups, func(g fleet.WorkerGroup) string { return g.ID }), map[string]bool{}
+	st.groups, st.orderedByGroup = lists.KeyBy(groups, func(g fleet.WorkerGroup) string { return g.ID }), map[string]string{}
 	for _, o := range orders {
-		st.orderedByGroup[o.ServerID] = o.GroupID != ""
+		st.orderedByGroup[o.ServerID] = o.GroupID
 	}
 	return err
 }
@@ -65,15 +67,19 @@ func (a *applier) stageGroup(ctx context.Context, doc fleetfile.WorkerGroup) (id
 	if err != nil {
 		return "", err
 	}
-	if exists && r.Count == nil && r.Type == old.Type && slices.Equal(r.Locations, old.Locations) && r.ReplaceAfter == replaceAfterText(old.ReplaceAfter) {
-		return old.ID, a.claim(kindWorkerGroup, doc.Name, old.ID)
+	if err := a.addNodeSettings(&r, old, doc); err != nil {
+		return "", err
+	}
+	sameServers := r.Count == nil && r.Type == old.Type && slices.Equal(r.Locations, old.Locations)
+	if exists && sameServers && r.ReplaceAfter == replaceAfterText(old.ReplaceAfter) && !setsNodeSettings(r) {
+		return old.ID, a.claimGroup(doc.Name, old)
 	}
 	if !exists && doc.Count > 0 {
 		if old.Hold, err = a.importHold(ctx, a.after.Clusters[clusterID], old, a.after.accounts[accountID]); err != nil {
 			return "", err
 		}
 	}
-	p, err := a.m.planGroup(ctx, a.after.Clusters[clusterID], old, a.after.accounts[accountID], r, false)
+	p, err := a.m.planGroup(ctx, a.after.Records, a.after.Clusters[clusterID], old, a.after.accounts[accountID], r, false)
 	if err != nil {
 		return "", err
 	}
@@ -82,9 +88,12 @@ func (a *applier) stageGroup(ctx context.Context, doc fleetfile.WorkerGroup) (id
 			return "", atField("count", err)
 		}
 	}
+	if err := a.stageMemberAssignments(ctx, p); err != nil {
+		return "", err
+	}
 	a.after.groups[p.group.ID] = p.group
 	a.addGroupPlan(p)
-	return p.group.ID, a.claim(kindWorkerGroup, doc.Name, p.group.ID)
+	return p.group.ID, a.claimGroup(doc.Name, p.group)
 }
 
 // withoutReplacedMembers skips the documents of pool members that no longer exist. An export has a document for each
@@ -172,7 +181,7 @@ func (a *applier) groupChange(ctx context.Context, old fleet.WorkerGroup, doc fl
 // pruneGroup ends a group. It deletes no server: a file that was left out by mistake must not take workers away.
 func (a *applier) pruneGroup(ctx context.Context, id string) error {
 	g := a.before.groups[id]
-	p, err := a.m.planGroup(ctx, a.before.Clusters[g.ClusterID], g, fleet.Account{}, client.WorkerGroupChange{End: true}, false)
+	p, err := a.m.planGroup(ctx, a.after.Records, a.before.Clusters[g.ClusterID], g, fleet.Account{}, client.WorkerGroupChange{End: true}, false)
 	if err == nil {
 		delete(a.after.groups, id)
 		a.addGroupPlan(p)

@@ -203,7 +203,7 @@ func (a *applier) checkUnused(ctx context.Context, doc documentID, id string) er
 		}
 	}
 	for _, g := range a.after.groups {
-		if g.ClusterID == id || g.AccountID == id {
+		if g.ClusterID == id || g.AccountID == id || g.ConfigID == id || g.SchematicID == id {
 			users = append(users, "node pool "+a.after.groupName(g))
 		}
 	}

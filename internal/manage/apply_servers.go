@@ -95,6 +95,7 @@ func (a *applier) assignmentOf(s fleet.Server, doc fleetfile.Server) (to fleet.A
 	if err != nil {
 		return to, err
 	}
+	configID, schematicID = a.inheritFromPool(s, configID, schematicID)
 
 	pinned := s.State != fleet.Known // an install stores the disk and the node name
 	from, change := s.Assignment, field.Convert[client.AssignmentChange](doc)

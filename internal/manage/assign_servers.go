@@ -96,7 +96,7 @@ func (m *Manager) AssignOrdered(ctx context.Context, order fleet.Order, s fleet.
 		return a, err
 	}
 	a.Members[0].Proposal = Proposal{PrivateIP: privateIP}
-	err = m.saveAddition(ctx, order.Actor, &a, m.AssignWithoutProbe)
+	err = m.saveAddition(ctx, order.Actor, &a, m.assignWithPoolSettings(order))
 	return a, err
 }
 

@@ -84,7 +84,7 @@ func (m *Manager) newExporter(st, latest *fleetState) *exporter {
 // isExported reports whether a record needs a document. A listed server without settings comes from its account, and a manual
 // account from its servers. A server that a group has ordered comes and goes with that.
 func (x *exporter) isExported(id string) bool {
-	if x.orderedByGroup[id] && x.Layer(fleet.ScopeServer, id).Empty() {
+	if x.orderedByGroup[id] != "" && x.Layer(fleet.ScopeServer, id).Empty() {
 		return false
 	}
 	if s, ok := x.servers[id]; ok {
@@ -272,6 +272,13 @@ func (x *exporter) server(s fleet.Server) fleetfile.Server {
 	doc := field.Convert[fleetfile.Server](a)
 	doc.Header, doc.Layer = header, x.layer(id, fileLayer{fleet.ScopeServer, s.ID, ""})
 	doc.Cluster, doc.Config, doc.Schematic = x.Clusters[a.ClusterID].Name, x.configName(a.ConfigID), x.Schematics[a.SchematicID].Name
+	pool := x.groups[x.orderedByGroup[s.ID]] // naming its settings here would override later changes to them
+	if a.ConfigID == pool.ConfigID {
+		doc.Config = ""
+	}
+	if a.SchematicID == pool.SchematicID {
+		doc.Schematic = ""
+	}
 	if a.Hostname == s.Name {
 		doc.Hostname = ""
 	}

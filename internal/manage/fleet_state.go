@@ -27,7 +27,7 @@ type fleetState struct {
 
 	addons map[string]map[string]fleet.Addon // by the cluster's ID, then by name; including removed and detached ones
 
-	orderedByGroup map[string]bool // by the server's ID
+	orderedByGroup map[string]string // IDs of pools, by server ID
 
 	parts map[string]map[string]fleet.FilePart // by the record's ID, then by path
 }

@@ -25,6 +25,9 @@ type GroupMember struct {
 	HasLeft bool
 }
 
+func (m GroupMember) serverType() string { return cmp.Or(m.Server.Product, m.Order.Type) }
+func (m GroupMember) location() string   { return cmp.Or(m.Server.Location, m.Order.Location) }
+
 // LoadGroupMembers returns the members of a group, by name. A server that is deleted stays one while it is in the cluster.
 func LoadGroupMembers(ctx context.Context, s *store.Store, g fleet.WorkerGroup) (all []GroupMember, err error) {
 	orders, err := s.Orders(ctx, store.OrderFilter{GroupID: g.ID})
@@ -121,11 +124,16 @@ func (m *Manager) WorkerGroups(ctx context.Context, clusterRef string) ([]client
 	if err != nil {
 		return nil, err
 	}
+	records, err := m.Renderer.Records(ctx)
+	if err != nil {
+		return nil, err
+	}
 	all := make([]client.WorkerGroup, len(groups))
 	for i, g := range groups {
 		if all[i], err = m.describeGroup(ctx, c, g); err != nil {
 			return nil, err
 		}
+		all[i].Config, all[i].Schematic = records.Configs[g.ConfigID].Name, records.Schematics[g.SchematicID].Name
 	}
 	return all, nil
 }
@@ -133,7 +141,7 @@ func (m *Manager) WorkerGroups(ctx context.Context, clusterRef string) ([]client
 func (m *Manager) describeGroup(ctx context.Context, c fleet.Cluster, g fleet.WorkerGroup) (out client.WorkerGroup, err error) {
 	out = client.WorkerGroup{
 		Cluster: c.Name, Name: g.Name, Type: g.Type, Locations: g.Locations, Count: g.Count, ReplaceAfter: replaceAfterText(g.ReplaceAfter),
-		Members: []client.GroupMember{}, Paused: g.Hold.Paused,
+		Members: []client.GroupMember{}, Paused: g.Hold.Paused, Labels: g.Labels, Taints: g.TaintStrings(),
 	}
 	if g.Agreed != (fleet.Price{}) {
 		out.Agreed = g.Agreed.String()
@@ -159,9 +167,12 @@ func (m *Manager) describeGroup(ctx context.Context, c fleet.Cluster, g fleet.Wo
 		if member.State == client.MemberNotReady && member.Server.AwaitsCNI() {
 			out.AwaitingCNI++
 		}
+		if g.Roll.Includes(member.ID) {
+			out.Replacing = append(out.Replacing, member.Name)
+		}
 		out.Members = append(out.Members, client.GroupMember{
 			Name: member.Name, ServerID: member.Server.ID, State: member.State, Foreign: member.Order.ID == "",
-			Type: cmp.Or(member.Server.Product, member.Order.Type), Location: cmp.Or(member.Server.Location, member.Order.Location),
+			Type: member.serverType(), Location: member.location(),
 		})
 	}
 	out.Ready = count[client.MemberReady]
@@ -170,6 +181,9 @@ func (m *Manager) describeGroup(ctx context.Context, c fleet.Cluster, g fleet.Wo
 		if count[state] > 0 {
 			out.Summary += fmt.Sprintf(", %d %s", count[state], state)
 		}
+	}
+	if total := g.Roll.Replaced + len(g.Roll.Members); len(out.Replacing) > 0 {
+		out.Summary += fmt.Sprintf(", rolling (%d of %d replaced)", total-len(out.Replacing), total)
 	}
 	if g.Deleting {
 		out.Summary += ", deleting"
@@ -183,8 +197,8 @@ func (m *Manager) describeGroup(ctx context.Context, c fleet.Cluster, g fleet.Wo
 	if out.NeedsPerson, out.Hint = hold.NeedsPerson, hold.Hint.Text; !hold.NeedsPerson {
 		out.NextTry = hold.RetryAt
 	}
-	changing := count[client.MemberOrdered] + count[client.MemberJoining] + count[client.MemberLeaving]
-	out.Busy = hold.Reason == "" && (changing > 0 || len(out.Members) < g.Count || g.Deleting)
+	changing := count[client.MemberOrdered] + count[client.MemberJoining] + count[client.MemberLeaving] + len(out.Replacing)
+	out.Busy = (hold.Reason == "" || hold.Transient) && (changing > 0 || len(out.Members) < g.Count || g.Deleting)
 	out.Operation, err = m.groupOperation(ctx, c, members)
 	return out, err
 }
@@ -212,7 +226,7 @@ func refusalHold(c fleet.Cluster, g fleet.WorkerGroup, o fleet.Order) fleet.Grou
 
 // DescribeLeavingGroup returns a sentence on what a server's group does when a person takes the server away, or "".
 func DescribeLeavingGroup(ctx context.Context, st *store.Store, s fleet.Server) (string, error) {
-	g, o, err := GroupOf(ctx, st, s)
+	g, o, err := st.GroupOf(ctx, s)
 	if err != nil || g.ID == "" || g.IsRemoving(cmp.Or(o.ID, s.ID)) {
 		return "", err
 	}
@@ -249,8 +263,8 @@ func (m GroupMember) isTargetOf(op fleet.Operation) bool {
 }
 
 // chooseRemovals returns the n members that are missed least: those without a working node, then those without volumes of pods,
-// of a former type, in the fullest location, and the newest.
-func chooseRemovals(members []GroupMember, n int, serverType string, volumes map[string][]string) (chosen []GroupMember) {
+// awaiting a roll, of a former type, in the fullest location, and the newest.
+func chooseRemovals(members []GroupMember, n int, g fleet.WorkerGroup, volumes map[string][]string) (chosen []GroupMember) {
 	members = slices.Clone(members)
 	states := []string{client.MemberFailed, client.MemberNotReady, client.MemberOrdered, client.MemberJoining, client.MemberReady}
 	for range min(n, len(members)) {
@@ -262,7 +276,8 @@ func chooseRemovals(members []GroupMember, n int, serverType string, volumes map
 			return cmp.Or(
 				cmp.Compare(slices.Index(states, a.State), slices.Index(states, b.State)),
 				cmp.Compare(len(volumes[a.Server.Hostname()]), len(volumes[b.Server.Hostname()])),
-				falseFirst(a.Server.Product == serverType, b.Server.Product == serverType),
+				falseFirst(!g.Roll.Includes(a.ID), !g.Roll.Includes(b.ID)),
+				falseFirst(a.Server.Product == g.Type, b.Server.Product == g.Type),
 				cmp.Compare(inLocation[b.Server.Location], inLocation[a.Server.Location]),
 				fleet.CompareNames(b.Name, a.Name),
 			)

@@ -11,7 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/remote/provider"
+	"github.com/talos-manager/talos-manager/internal/manage/patches"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -35,13 +35,27 @@ type groupPlan struct {
 	volumesErr     error
 	purchase       *Purchase // its next server, if the change orders one or chooses another type or location
 	detached       []DetachedMember
-	resume         resumePlan // zero unless the change resumes a paused pool
+	resume         resumePlan    // zero unless the change resumes a paused pool
+	rolled         []GroupMember // staying members whose replacement needs consent
+	current        fleet.Price   // like monthly, but with each member at its own type
+
+	records *store.Records
+	// The rest is zero for files, which stage assignments themselves.
+	version    store.Version
+	reassigned []patches.ServerChange
+	configs    patches.Plan
 }
 
 // planGroup validates a change of a group. If the request names too few members to remove, it chooses the rest.
 // For a new group, old has only a name, and account is required. A paused pool stays paused unless resume is set.
-func (m *Manager) planGroup(ctx context.Context, c fleet.Cluster, old fleet.WorkerGroup, account fleet.Account, r client.WorkerGroupChange, resume bool) (*groupPlan, error) {
-	p := &groupPlan{cluster: c, old: old, group: old, request: r}
+func (m *Manager) planGroup(
+	ctx context.Context, records *store.Records, c fleet.Cluster, old fleet.WorkerGroup, account fleet.Account,
+	r client.WorkerGroupChange, resume bool,
+) (p *groupPlan, err error) {
+	p = &groupPlan{cluster: c, old: old, group: old, request: r, records: records}
+	if p.group.NodeSettings, err = changedNodeSettings(records, old.NodeSettings, r); err != nil {
+		return nil, err
+	}
 	if old.ID == "" {
 		p.old = fleet.WorkerGroup{}
 		p.group.ID, p.group.ClusterID, p.group.AccountID, p.group.ReplaceAfter = fleet.NewID(), c.ID, account.ID, defaultReplaceAfter
@@ -62,6 +76,10 @@ func (m *Manager) planGroup(ctx context.Context, c fleet.Cluster, old fleet.Work
 		}
 	}
 	if r.End {
+		return p, nil
+	}
+	if r.CancelRoll {
+		p.cancelRoll()
 		return p, nil
 	}
 	if r.Pause && !old.Hold.Paused {
@@ -88,6 +106,7 @@ func (m *Manager) planGroup(ctx context.Context, c fleet.Cluster, old fleet.Work
 	if err := m.planRemovals(ctx, p); err != nil {
 		return nil, err
 	}
+	m.planRoll(ctx, p)
 	return p, m.planPrice(ctx, p, account)
 }
 
@@ -99,13 +118,13 @@ func checkSoleAction(c fleet.Cluster, g fleet.WorkerGroup, r client.WorkerGroupC
 	if r.Delete { // its preview fills in both
 		changesSize = r.Count != nil && *r.Count != 0
 	}
-	changesSettings := len(r.Add)+len(r.Locations) > 0 || r.Type+r.ReplaceAfter != ""
-	switch actions := len(lists.Filter([]bool{r.End, r.Delete, r.Pause}, func(set bool) bool { return set })); {
+	changesSettings := len(r.Add)+len(r.Locations) > 0 || r.Type+r.ReplaceAfter != "" || r.Roll || setsNodeSettings(r)
+	switch actions := len(lists.Filter([]bool{r.End, r.Delete, r.Pause, r.CancelRoll}, func(set bool) bool { return set })); {
 	case actions == 0:
 	case g.ID == "":
 		return fleet.Errorf(fleet.NotFound, "cluster %s has no node pool %q", c.Name, g.Name)
 	case actions > 1 || changesSize || changesSettings:
-		return fleet.Errorf(fleet.Invalid, "deleting or pausing a node pool cannot be combined with other changes").
+		return fleet.Errorf(fleet.Invalid, "deleting or pausing a node pool, or cancelling a roll, cannot be combined with other changes").
 			WithHint("make one change at a time")
 	}
 	return nil
@@ -169,7 +188,7 @@ func (m *Manager) planAdditions(ctx context.Context, p *groupPlan) error {
 		if s.Provider != fleet.HetznerCloud || s.AccountID != p.group.AccountID || s.Assignment.Role != fleet.Worker || !s.IsNode() {
 			return fleet.Errorf(fleet.Refused, "%s cannot join %s: it accepts only running workers in its own Cloud project", s.Name, p.title())
 		}
-		other, order, err := GroupOf(ctx, m.Store, s)
+		other, order, err := m.Store.GroupOf(ctx, s)
 		if err != nil {
 			return err
 		}
@@ -187,28 +206,11 @@ func (m *Manager) planAdditions(ctx context.Context, p *groupPlan) error {
 	return nil
 }
 
-// GroupOf returns the group of a server and its open order. Each is zero if there is none.
-func GroupOf(ctx context.Context, st *store.Store, s fleet.Server) (g fleet.WorkerGroup, o fleet.Order, err error) {
-	if s.Provider != fleet.HetznerCloud || !s.Assignment.Assigned() {
-		return g, o, nil
-	}
-	orders, err := st.Orders(ctx, store.OrderFilter{AccountID: s.AccountID, ProviderID: s.ProviderID, Open: true})
-	if err != nil {
-		return g, o, err
-	}
-	if len(orders) > 0 {
-		o = orders[0]
-	}
-	groups, err := st.WorkerGroups(ctx, s.Assignment.ClusterID)
-	for _, candidate := range groups {
-		if candidate.ID == o.GroupID || slices.Contains(candidate.Added, s.ID) {
-			g = candidate
-		}
-	}
-	return g, o, err
-}
-
 func (m *Manager) planRemovals(ctx context.Context, p *groupPlan) error {
+	if r := p.request; p.isRolling() && len(r.Remove) > len(r.Add) && r.Count == nil { // it may name the extra server
+		return fleet.Errorf(fleet.Invalid, "%s is being rolled, so removing a member requires a count", p.title()).
+			WithHint("add --count with the number of workers to keep")
+	}
 	for _, ref := range p.request.Remove {
 		i := slices.IndexFunc(p.staying, func(m GroupMember) bool { return m.Server.ID == "" && m.Name == ref })
 		if i < 0 {
@@ -228,10 +230,13 @@ func (m *Manager) planRemovals(ctx context.Context, p *groupPlan) error {
 	if p.request.Count != nil { // a cancelled removal may have left one too many, which other changes leave alone
 		surplus = max(0, len(p.staying)-p.group.Count)
 	}
+	if p.isRolling() && p.group.Count >= max(1, p.old.Count) { // the roll removes its extra server itself
+		surplus = max(0, surplus-1)
+	}
 	if surplus+len(p.removed) > 0 {
 		p.volumes, p.volumesErr = m.LocalVolumes(ctx, p.cluster.ID)
 	}
-	for _, member := range chooseRemovals(p.staying, surplus, p.group.Type, p.volumes) {
+	for _, member := range chooseRemovals(p.staying, surplus, p.group, p.volumes) {
 		p.remove(member)
 	}
 	return nil
@@ -250,77 +255,18 @@ func (p *groupPlan) toOrder() int {
 	return max(0, p.group.Count-len(p.staying))
 }
 
-// planPrice reads today's price, unless the group only shrinks or keeps what it has. That works while the provider does not answer.
-func (m *Manager) planPrice(ctx context.Context, p *groupPlan, account fleet.Account) error {
-	g := &p.group
-	isOtherOffer := g.Type != p.old.Type || !slices.Equal(g.Locations, p.old.Locations)
-	wasStale := p.resumes() && !p.old.Hold.ByUser
-	grows := g.Count > p.old.Count || p.toOrder() > 0 || wasStale && g.Count > 0
-	isRepeated := p.request.Count != nil && g.Count == p.old.Count && g.Count > 0
-	if !isOtherOffer && !grows && !isRepeated {
-		return nil
-	}
-
-	driver, err := m.Drivers.Driver(ctx, g.AccountID)
-	if fleet.KindOf(err) == fleet.NotFound && account.ID != "" { // files may define the account, too
-		driver, err = m.Drivers.New(account)
-	}
-	if err != nil {
-		return err
-	}
-	each, err := GroupPrice(ctx, driver, g.GroupSpec)
-	if err != nil {
-		return err
-	}
-	if err := checkGroupFitsNetwork(ctx, driver, p.cluster, *g); err != nil {
-		return err
-	}
-	needsConsent := isOtherOffer || grows || each.Exceeds(g.Agreed) || len(p.detached) > 0
-	if g.Count > 0 && needsConsent && !g.Hold.Paused {
-		g.Agreed, p.monthly = each, each.Times(g.Count)
-	}
-	if changesFutureServers := isOtherOffer && g.Count > 0 && !g.Hold.Paused; p.toOrder() > 0 || changesFutureServers {
-		purchase, err := m.PoolPurchase(ctx, driver, p.cluster, *g)
-		p.purchase = &purchase
-		return err
-	}
-	return nil
-}
-
-// GroupPrice returns what a new server of a group costs a month at today's prices, in the dearest of its locations.
-func GroupPrice(ctx context.Context, driver provider.Driver, g fleet.GroupSpec) (most fleet.Price, err error) {
-	cloud, ok := driver.(provider.CloudDriver)
-	if !ok {
-		return most, fleet.Errorf(fleet.Invalid, "a node pool requires a Hetzner Cloud project")
-	}
-	catalog, err := cloud.Catalog(ctx)
-	if err != nil {
-		return most, err
-	}
-	if _, err := catalog.FindType(g.Type); err != nil {
-		return most, atField("type", err)
-	}
-	offers, err := catalog.FindOffers(g.Type, g.Locations)
-	if err != nil {
-		return most, atField("locations", err)
-	}
-	for _, offer := range offers {
-		if offer.Monthly.Exceeds(most) {
-			most = offer.Monthly
-		}
-	}
-	return most, nil
-}
-
 // describe returns the plan for people, with the request that says yes to it.
 func (p *groupPlan) describe() client.WorkerGroupPlan {
-	out := client.WorkerGroupPlan{Cluster: p.cluster.Name, Name: p.group.Name, Change: p.request}
+	out := client.WorkerGroupPlan{Cluster: p.cluster.Name, Name: p.group.Name, Change: p.request, Currency: p.monthly.Currency}
 	if p.request.End {
 		out.Does = []string{fmt.Sprintf("The %s is deleted. Its servers remain as standalone workers and are still billed.", p.title())}
 		if len(p.old.Removals) > 0 {
 			out.Does = append(out.Does, "Pending removals are cancelled, unless they have started.")
 		} else if len(p.staying) == 0 {
 			out.Does = []string{fmt.Sprintf("The %s is deleted. It has no servers.", p.title())}
+		}
+		if len(p.staying) > 0 && len(p.old.Labels)+len(p.old.Taints) > 0 {
+			out.Does = append(out.Does, "The nodes lose the pool's labels and taints. To keep them, create a rule first.")
 		}
 		return out
 	}
@@ -330,7 +276,10 @@ func (p *groupPlan) describe() client.WorkerGroupPlan {
 		out.Change.Count = new(p.group.Count)
 	}
 	out.Change.Add = slices.Concat(p.request.Add, p.resume.proposed)
-	out.Does = slices.Concat(p.describeSettings(), p.describePause(), p.describeMembers(), p.describeCost())
+	out.Change.Replace = memberNames(p.rolled)
+	out.Does = slices.Concat(
+		p.describeSettings(), p.describeNodeSettings(), p.describePause(), p.describeRoll(), p.describeMembers(), p.describeCost(),
+	)
 	return out
 }
 
@@ -357,7 +306,7 @@ func (p *groupPlan) describeSettings() []string {
 	}
 	g, old := p.group, p.old
 	all := []string{fmt.Sprintf("The %s is set to %s.", p.title(), describeGroupSpec(g.GroupSpec))}
-	if old.ID != "" && len(p.staying) > 0 && (g.Type != old.Type || !slices.Equal(g.Locations, old.Locations)) {
+	if old.ID != "" && len(p.staying) > 0 && p.changesOffer() && !p.request.Roll {
 		all = append(all, "Type and locations apply to new servers only: existing servers are unchanged.")
 	}
 	switch {
@@ -385,11 +334,11 @@ func (p *groupPlan) describeMembers() (all []string) {
 			all = append(all, m.Name+" joins the pool.")
 		}
 	}
-	for _, m := range p.removed {
+	for _, m := range slices.Concat(p.removed, p.rolled) {
 		switch {
 		case m.Order.ID == "":
 			all = append(all, m.Name+" is wiped and detached from the cluster. The manager did not create it, so it remains at Hetzner and is still billed.")
-		case m.Order.State == fleet.OrderWanted:
+		case m.Order.State == fleet.OrderWanted && !p.group.Roll.Includes(m.ID):
 			all = append(all, "The order for "+m.Name+" is cancelled.")
 		default:
 			all = append(all, fmt.Sprintf("%s (%s) will be deleted, with all data on its disk.", m.Name, m.State))
@@ -403,20 +352,6 @@ func (p *groupPlan) describeMembers() (all []string) {
 	}
 	if p.volumesErr != nil {
 		all = append(all, "Could not check Kubernetes for local volumes on these disks.")
-	}
-	return all
-}
-
-func (p *groupPlan) describeCost() (all []string) {
-	if n := p.toOrder(); n > 0 {
-		all = append(all, fmt.Sprintf("It orders %d now, adding up to %s per month.", n, p.group.Agreed.Times(n)))
-	}
-	if p.monthly != (fleet.Price{}) {
-		all = append(all, fmt.Sprintf("At current prices, the whole pool costs up to %s per month.", p.monthly))
-		all = append(all, fmt.Sprintf("During auto-repair, it runs one extra server, for up to %s per month.", p.group.Agreed))
-		for _, d := range p.detached {
-			all = append(all, d.Name+" has left the pool, and is billed separately until you delete it.")
-		}
 	}
 	return all
 }

@@ -34,7 +34,7 @@ func (p *groupPlan) readopts(m GroupMember) bool {
 
 // planPaused changes only the settings of a pool that stays paused.
 func (m *Manager) planPaused(ctx context.Context, p *groupPlan, account fleet.Account) error {
-	if len(p.request.Add)+len(p.request.Remove) > 0 {
+	if len(p.request.Add)+len(p.request.Remove) > 0 || p.request.Roll {
 		return PausedError(p.group)
 	}
 	if err := p.planSettings(); err != nil {
@@ -124,7 +124,7 @@ func (m *Manager) findFormerMembers(ctx context.Context, driver provider.Driver,
 			continue
 		}
 		s := records[listed.ProviderID]
-		pool, _, err := GroupOf(ctx, m.Store, s)
+		pool, _, err := m.Store.GroupOf(ctx, s)
 		if err != nil {
 			return nil, err
 		}
@@ -214,7 +214,7 @@ func (p *groupPlan) describePause() (all []string) {
 		return nil
 	}
 	all = []string{"It was " + p.old.Hold.Reason + ", and now resumes."}
-	if p.toOrder()+len(p.removed) == 0 {
+	if p.toOrder()+len(p.removed)+len(p.rolled) == 0 {
 		all = append(all, "No server is ordered or deleted now.")
 	}
 	for _, m := range p.resume.gone {

@@ -48,6 +48,9 @@ func (m *Manager) setWorkerGroup(ctx context.Context, actor, clusterRef, name st
 		return client.WorkerGroupPlan{}, fleet.Errorf(fleet.Refused, "%s has existing members that the request does not re-adopt", p.title()).
 			WithHint("add them, as the preview does: %s", strings.Join(names, ", "))
 	}
+	if err := p.checkRollConsent(); err != nil {
+		return client.WorkerGroupPlan{}, err
+	}
 	if err := checkAgreedSum(p.title(), p.monthly, r.Monthly); err != nil {
 		return client.WorkerGroupPlan{}, err
 	}
@@ -56,7 +59,7 @@ func (m *Manager) setWorkerGroup(ctx context.Context, actor, clusterRef, name st
 		if err := m.prepareResume(ctx, actor, p); err != nil {
 			return err
 		}
-		return m.Store.Edit(ctx, "set the "+p.title(), nil, func(e *store.Edit) error { return p.write(ctx, e, actor, m.Now()) })
+		return m.saveGroup(ctx, actor, p)
 	}
 	if p.removesServers() {
 		err = m.WithApproval(ctx, actor, p.cluster.ID, "set-worker-group", p.describeRemovals(), strings.Join(p.describeMembers(), " "), save)
@@ -106,9 +109,18 @@ func (m *Manager) planNamedGroup(
 			return nil, err
 		}
 	}
-	p, err := m.planGroup(ctx, c, g, account, r, r.Count != nil)
+	version, versionErr := m.Store.Version(ctx)
+	records, recordsErr := m.Renderer.Records(ctx)
+	if err := cmp.Or(versionErr, recordsErr); err != nil {
+		return nil, err
+	}
+	p, err := m.planGroup(ctx, records, c, g, account, r, r.Count != nil)
 	if err == nil && (p.monthly != (fleet.Price{}) || len(p.resume.readopted) > 0) {
 		err = checkAccess(ctx)
+	}
+	if err == nil {
+		p.version = version
+		err = m.planAssignments(ctx, p)
 	}
 	if err == nil && p.purchase != nil {
 		err = m.CheckPurchase(ctx, *p.purchase)
@@ -179,16 +191,22 @@ func checkAgreedSum(what string, monthly fleet.Price, agreed string) error {
 }
 
 func (p *groupPlan) removesServers() bool {
-	return slices.ContainsFunc(p.removed, func(m GroupMember) bool { return m.Order.State != fleet.OrderWanted })
+	hasServer := func(m GroupMember) bool { return m.Order.State != fleet.OrderWanted }
+	return len(p.rolled) > 0 || slices.ContainsFunc(p.removed, hasServer)
 }
 
 func (p *groupPlan) describeRemovals() string {
-	return "removing " + strings.Join(p.consent().Remove, ", ") + " from " + p.title()
+	return "removing " + strings.Join(append(p.consent().Remove, memberNames(p.rolled)...), ", ") + " from " + p.title()
 }
 
 // write saves the plan. The error is store.ErrStale if the group has changed since.
 func (p *groupPlan) write(ctx context.Context, e *store.Edit, actor string, now time.Time) error {
 	g := p.group
+	if p.changesRefs() {
+		if err := e.LockGroupRefs(ctx, g.NodeSettings); err != nil {
+			return err
+		}
+	}
 	if p.old.ID == "" {
 		if err := e.CreateWorkerGroup(ctx, g); err != nil {
 			return err
@@ -215,40 +233,63 @@ func (p *groupPlan) write(ctx context.Context, e *store.Edit, actor string, now 
 		}
 	}
 
-	text := p.title() + ": " + describeGroupSpec(g.GroupSpec) + ", auto-repair after " + replaceAfterText(g.ReplaceAfter)
-	switch {
-	case p.request.Delete:
-		text += "; deleting"
-	case p.request.Pause:
-		text += "; paused"
+	if p.request.Pause {
 		g.Removals = nil // resuming lists them again, and needs new consent
 		if err := withdrawOrders(ctx, e, p.staying, now); err != nil {
 			return err
 		}
-	case p.resumes():
-		text += "; resumed"
 	}
 	for _, m := range p.added {
-		if text += "; added " + m.Name; m.Order.ID == "" {
+		if m.Order.ID == "" {
 			g.Added = append(g.Added, m.ID)
 		} else if err := e.SetOrderGroup(ctx, m.ID, "", g.ID); err != nil {
 			return err
 		}
 	}
 	for _, m := range p.removed {
-		text += "; removes " + m.Name
 		g.Removals = append(g.Removals, fleet.GroupRemoval{MemberID: m.ID, Actor: actor, At: now, By: store.RequesterOf(ctx)})
+	}
+	if len(p.rolled) > 0 {
+		g.Roll.Actor, g.Roll.By = actor, store.RequesterOf(ctx)
 	}
 	if err := withdrawOrders(ctx, e, slices.Concat(p.removed, p.refused), now); err != nil {
 		return err
 	}
-	if p.monthly != (fleet.Price{}) {
-		text += fmt.Sprintf("; confirmed %s per month", p.monthly)
-	}
 	if err := e.UpdateWorkerGroup(ctx, g); err != nil {
 		return err
 	}
-	return e.Audit(ctx, actor, "group.set", "cluster", p.cluster.ID, text)
+	return e.Audit(ctx, actor, "group.set", "cluster", p.cluster.ID, p.auditText())
+}
+
+func (p *groupPlan) auditText() string {
+	g := p.group
+	text := p.title() + ": " + describeGroupSpec(g.GroupSpec) + ", auto-repair after " + replaceAfterText(g.ReplaceAfter)
+	if settings := p.nodeSettingsText(); settings != "" {
+		text += "; " + settings
+	}
+	switch {
+	case p.request.Delete:
+		text += "; deleting"
+	case p.request.Pause:
+		text += "; paused"
+	case p.request.CancelRoll:
+		text += "; roll cancelled"
+	case p.resumes():
+		text += "; resumed"
+	}
+	for _, m := range p.added {
+		text += "; added " + m.Name
+	}
+	for _, m := range p.removed {
+		text += "; removes " + m.Name
+	}
+	for _, m := range p.rolled {
+		text += "; replaces " + m.Name
+	}
+	if p.monthly != (fleet.Price{}) {
+		text += fmt.Sprintf("; confirmed %s per month", p.monthly)
+	}
+	return text
 }
 
 func (p *groupPlan) writeEnd(ctx context.Context, e *store.Edit, actor string, now time.Time) error {

@@ -223,7 +223,7 @@ func (m *Manager) ensureOrder(ctx context.Context, actor string, p *Project, lis
 	if err != nil {
 		return err
 	}
-	group, _, err := GroupOf(ctx, m.Store, s)
+	group, _, err := m.Store.GroupOf(ctx, s)
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package manage
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -25,6 +26,7 @@ type Purchase struct {
 	AccountID string
 	Driver    provider.CloudDriver
 	Catalog   provider.Catalog
+	Pool      fleet.NodeSettings // zero outside a node pool
 
 	// WithControlPlane is set if the same request orders a control plane.
 	WithControlPlane bool
@@ -48,6 +50,7 @@ func (m *Manager) PoolPurchase(ctx context.Context, driver provider.Driver, c fl
 	return Purchase{
 		OrderSpec: fleet.OrderSpec{Role: fleet.Worker, Type: g.Type, Locations: g.Locations},
 		Name:      fmt.Sprintf("%s-%d", prefix, highest+1), Cluster: c, AccountID: g.AccountID, Driver: cloud, Catalog: catalog,
+		Pool: g.NodeSettings,
 	}, err
 }
 
@@ -79,8 +82,9 @@ func (m *Manager) PreviewCluster(ctx context.Context, n client.NewCluster) (flee
 // CheckNewAssignment runs the checks of Assign that need no rendering, for a server that is not stored.
 func (m *Manager) CheckNewAssignment(ctx context.Context, records *store.Records, s fleet.Server) error {
 	c := records.Clusters[s.Assignment.ClusterID]
-	if err := checkAssignment(s, s.Assignment, c); err != nil || c.SchematicID == "" {
+	schematicID := cmp.Or(s.Assignment.SchematicID, c.SchematicID)
+	if err := checkAssignment(s, s.Assignment, c); err != nil || schematicID == "" {
 		return err
 	}
-	return m.checkSchematicBuildable(ctx, "server "+s.Name, records.Schematics[c.SchematicID], c.NextTalos(), s.Architecture)
+	return m.checkSchematicBuildable(ctx, "server "+s.Name, records.Schematics[schematicID], c.NextTalos(), s.Architecture)
 }

@@ -44,7 +44,8 @@ var recordFields = map[reflect.Type]struct{ settings, state string }{
 	reflect.TypeFor[fleet.Gate]():             {"Name Check Kind Namespace Object Selector Expression URL Status StableFor Timeout", "ClusterID CreatedAt"},
 	reflect.TypeFor[fleet.BackupPlan]():       {"Destination Region KeyID Secret Recipient Interval Keep KeepFor", "ClusterID KeyMadeAt KeySavedAt"},
 	reflect.TypeFor[fleet.Notifier]():         {"Name Kind Address QuietHours TimeZone UrgentOnly", "ID CreatedAt Problem ProblemAt"},
-	reflect.TypeFor[fleet.WorkerGroup]():      {"Name ClusterID AccountID GroupSpec", "ID CreatedAt Revision GroupProgress"},
+	reflect.TypeFor[fleet.WorkerGroup]():      {"Name ClusterID AccountID GroupSpec NodeSettings", "ID CreatedAt Revision GroupProgress Roll"},
+	reflect.TypeFor[fleet.NodeSettings]():     {"ConfigID SchematicID Labels Taints", ""},
 	reflect.TypeFor[fleet.GroupSpec]():        {"Type Locations Count ReplaceAfter", "Agreed"},
 	reflect.TypeFor[fleet.Rule]():             {"Name ClusterID Match Labels Taints Off", "ID CreatedAt"},
 }

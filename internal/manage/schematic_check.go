@@ -60,7 +60,7 @@ type schematicUser struct {
 	servers []string
 }
 
-// schematicUsers returns the clusters and servers that name a schematic. A cluster stands for its servers that have no schematic
+// schematicUsers returns the clusters, pools and servers that name a schematic. A cluster stands for its servers that have no schematic
 // of their own.
 func (m *Manager) schematicUsers(ctx context.Context, id string) ([]schematicUser, error) {
 	if id == "" {
@@ -75,8 +75,17 @@ func (m *Manager) schematicUsers(ctx context.Context, id string) ([]schematicUse
 	if err != nil {
 		return nil, err
 	}
+	pools, err := m.Store.WorkerGroups(ctx, "")
+	if err != nil {
+		return nil, err
+	}
 	var users []schematicUser
 	for _, c := range clusters {
+		for _, g := range pools {
+			if g.ClusterID == c.ID && g.SchematicID == id {
+				users = append(users, schematicUser{name: "node pool " + c.Name + "/" + g.Name, version: c.NextTalos()})
+			}
+		}
 		u := schematicUser{name: "cluster " + c.Name, version: c.NextTalos()}
 		for _, s := range servers {
 			switch {

@@ -35,7 +35,11 @@ func (r *Runner) PreviewRule(ctx context.Context, rule fleet.Rule) ([]fleet.Rule
 	nodes := r.listKubernetesNodes(ctx, servers)
 	var effects []fleet.RuleEffect
 	for _, s := range servers {
-		if e, concerned := change.effectOn(s, nodes[s.Assignment.ClusterID]); concerned {
+		pool, _, err := r.Store.GroupOf(ctx, s)
+		if err != nil {
+			return nil, err
+		}
+		if e, concerned := change.effectOn(s, pool.Rule(), nodes[s.Assignment.ClusterID]); concerned {
 			effects = append(effects, e)
 		}
 	}
@@ -84,7 +88,7 @@ func newRuleChange(stored []fleet.Rule, rule fleet.Rule) ruleChange {
 }
 
 // effectOn returns the effect on a server, and whether the change concerns it.
-func (c ruleChange) effectOn(s fleet.Server, nodes []kube.Node) (e fleet.RuleEffect, concerned bool) {
+func (c ruleChange) effectOn(s fleet.Server, pool fleet.Rule, nodes []kube.Node) (e fleet.RuleEffect, concerned bool) {
 	e.Servers = []string{cmp.Or(s.Name, s.Hostname(), s.ID)}
 	i := slices.IndexFunc(nodes, func(n kube.Node) bool { return n.Name == s.Hostname() })
 	switch {
@@ -100,7 +104,7 @@ func (c ruleChange) effectOn(s fleet.Server, nodes []kube.Node) (e fleet.RuleEff
 	}
 
 	n := nodes[i]
-	labels, taints := n.AfterRules(fleet.LabelsAndTaintsFor(&s, n.NonRuleLabels(), c.all))
+	labels, taints := n.AfterRules(fleet.LabelsAndTaintsFor(&s, n.NonRuleLabels(), append(slices.Clip(c.all), pool)))
 	e.Set, e.Evicts = c.added(n.Labels, labels, n.Taints, taints)
 	e.Removed, _ = c.added(labels, n.Labels, taints, n.Taints)
 	if len(e.Set)+len(e.Removed) > 0 {

@@ -103,7 +103,9 @@ func (e *Edit) RemoveConfig(ctx context.Context, id string) error {
 	}
 	return e.t.removeUnlessUsed(ctx, "config", "configs", id, `DELETE FROM configs WHERE id = $1`, `
 		SELECT 'cluster ' || name FROM clusters WHERE config_id = $1
-		UNION ALL SELECT 'server ' || name FROM servers WHERE config_id = $1`)
+		UNION ALL SELECT 'server ' || name FROM servers WHERE config_id = $1
+		UNION ALL SELECT 'node pool ' || c.name || '/' || g.name
+		FROM worker_groups g JOIN clusters c ON c.id = g.cluster_id WHERE g.config_id = $1`)
 }
 
 // removeUnlessUsed deletes a record, unless usersQuery finds users of it.

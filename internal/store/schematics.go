@@ -55,5 +55,7 @@ func (s *Store) RemoveSchematic(ctx context.Context, id string) error {
 func (e *Edit) RemoveSchematic(ctx context.Context, id string) error {
 	return e.t.removeUnlessUsed(ctx, "schematic", "schematics", id, `DELETE FROM schematics WHERE id = $1`, `
 		SELECT 'cluster ' || name FROM clusters WHERE schematic_id = $1
-		UNION ALL SELECT 'server ' || name FROM servers WHERE schematic_id = $1`)
+		UNION ALL SELECT 'server ' || name FROM servers WHERE schematic_id = $1
+		UNION ALL SELECT 'node pool ' || c.name || '/' || g.name
+		FROM worker_groups g JOIN clusters c ON c.id = g.cluster_id WHERE g.schematic_id = $1`)
 }

@@ -15,9 +15,11 @@ const (
 
 	serversInScope = `SELECT id FROM "servers" WHERE cluster_id IN $scope`
 	configsInScope = `SELECT config_id FROM "clusters" WHERE id IN $scope
-		UNION ALL SELECT config_id FROM "servers" WHERE cluster_id IN $scope AND config_id IS NOT NULL`
+		UNION ALL SELECT config_id FROM "servers" WHERE cluster_id IN $scope AND config_id IS NOT NULL
+		UNION ALL SELECT config_id FROM "worker_groups" WHERE cluster_id IN $scope`
 	schematicsInScope = `SELECT schematic_id FROM "clusters" WHERE id IN $scope
-		UNION ALL SELECT schematic_id FROM "servers" WHERE cluster_id IN $scope AND schematic_id IS NOT NULL`
+		UNION ALL SELECT schematic_id FROM "servers" WHERE cluster_id IN $scope AND schematic_id IS NOT NULL
+		UNION ALL SELECT schematic_id FROM "worker_groups" WHERE cluster_id IN $scope`
 
 	inScopeOrFleetWide = `(cluster_id IS NULL OR cluster_id IN $scope)`
 	ofServerInScope    = `EXISTS (SELECT 1 FROM "servers" owner WHERE owner.id = server_id AND owner.cluster_id IN $scope)`

@@ -19,7 +19,8 @@ func (s *Store) ClustersOfSchematic(ctx context.Context, id string) ([]string, e
 
 func (s *Store) clustersUsing(ctx context.Context, column, id string) ([]string, error) {
 	ids, err := queryAll(rights.Unscoped(ctx), s.reader, scanText, `
-		SELECT id FROM clusters WHERE `+column+` = $1 UNION SELECT cluster_id FROM servers WHERE `+column+` = $1 AND cluster_id IS NOT NULL`, id)
+		SELECT id FROM clusters WHERE `+column+` = $1 UNION SELECT cluster_id FROM servers WHERE `+column+` = $1 AND cluster_id IS NOT NULL
+		UNION SELECT cluster_id FROM worker_groups WHERE `+column+` = $1`, id)
 	return ids, s.wrapError("find the clusters that use "+id, err)
 }
 

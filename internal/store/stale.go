@@ -95,7 +95,7 @@ func (e *Edit) pauseGroups(ctx context.Context, cause string) error {
 			continue
 		}
 		g.Revision++
-		g.Removals, g.Silence, g.Deleting = nil, fleet.GroupSilence{}, false
+		g.Removals, g.Silence, g.Deleting, g.Roll = nil, fleet.GroupSilence{}, false, fleet.GroupRoll{}
 		g.Hold = g.PausedHold(displayName(ctx, e.t, "clusters", g.ClusterID), cause)
 		if err := e.UpdateWorkerGroup(ctx, g); err != nil {
 			return err

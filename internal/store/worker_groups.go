@@ -2,12 +2,22 @@ package store
 
 import (
 	"context"
+	"slices"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 func workerGroupChangingColumns(g *fleet.WorkerGroup) columns {
-	return columns{{"spec", jsonAdapter{&g.GroupSpec}}, {"progress", jsonAdapter{&g.GroupProgress}}, {"revision", &g.Revision}}
+	return columns{
+		{"spec", jsonAdapter{&g.GroupSpec}},
+		{"progress", jsonAdapter{&g.GroupProgress}},
+		{"revision", &g.Revision},
+		{"config_id", nullStringAdapter{&g.ConfigID}},
+		{"schematic_id", nullStringAdapter{&g.SchematicID}},
+		{"labels", jsonAdapter{&g.Labels}},
+		{"taints", jsonAdapter{&g.Taints}},
+		{"roll", jsonAdapter{&g.Roll}},
+	}
 }
 
 func workerGroupColumns(g *fleet.WorkerGroup) columns {
@@ -31,6 +41,44 @@ func (s *Store) WorkerGroup(ctx context.Context, id string) (fleet.WorkerGroup, 
 func selectGroup(ctx context.Context, q queryer, id string) (fleet.WorkerGroup, error) {
 	all, err := selectAll(ctx, q, workerGroupColumns, `worker_groups WHERE id = $1`, id)
 	return firstRow(all, err, notFoundError("pool", id))
+}
+
+// GroupOf returns the group of a server and its open order. Each is zero if there is none.
+func (s *Store) GroupOf(ctx context.Context, v fleet.Server) (g fleet.WorkerGroup, o fleet.Order, err error) {
+	if v.Provider != fleet.HetznerCloud || !v.Assignment.Assigned() {
+		return g, o, nil
+	}
+	orders, err := s.Orders(ctx, OrderFilter{AccountID: v.AccountID, ProviderID: v.ProviderID, Open: true})
+	if err != nil {
+		return g, o, err
+	}
+	if len(orders) > 0 {
+		o = orders[0]
+	}
+	groups, err := s.WorkerGroups(ctx, v.Assignment.ClusterID)
+	for _, candidate := range groups {
+		if candidate.ID == o.GroupID || slices.Contains(candidate.Added, v.ID) {
+			g = candidate
+		}
+	}
+	return g, o, err
+}
+
+// NodeRules returns the rules of a server's cluster, and then that of its node pool, which takes precedence.
+func (s *Store) NodeRules(ctx context.Context, v fleet.Server) ([]fleet.Rule, error) {
+	rules, err := s.Rules(ctx, v.Assignment.ClusterID)
+	if err != nil {
+		return nil, err
+	}
+	g, _, err := s.GroupOf(ctx, v)
+	return append(rules, g.Rule()), err
+}
+
+// LockGroupRefs keeps a pool's config and schematic from being deleted. Call it before a pool starts or stops using
+// one: that counts as an assignment, because it changes what the users of its cluster can see.
+func (e *Edit) LockGroupRefs(ctx context.Context, n fleet.NodeSettings) error {
+	e.t.assignmentsChanged = true
+	return lockAssignmentRefs(ctx, e.t, fleet.Assignment{ConfigID: n.ConfigID, SchematicID: n.SchematicID})
 }
 
 // LockWorkerGroup returns a group, and keeps other transactions from locking it until the commit.
@@ -62,6 +110,7 @@ func (e *Edit) UpdateWorkerGroup(ctx context.Context, g fleet.WorkerGroup) error
 // RemoveWorkerGroup deletes a group. Its servers stay, and belong to no group.
 func (e *Edit) RemoveWorkerGroup(ctx context.Context, id string) error {
 	e.t.markChangedForReaders("worker_groups", id)
+	e.t.assignmentsChanged = true // see LockGroupRefs
 	if _, err := e.t.ExecContext(ctx, `DELETE FROM worker_groups WHERE id = $1`, id); err != nil {
 		return err
 	}

@@ -51,6 +51,12 @@ func (s Source) At(path string) Position {
 	return Position{s.File, s.Line}
 }
 
+// Has reports whether the document has a field, even an empty one.
+func (s Source) Has(path string) bool {
+	_, ok := s.Lines[path]
+	return ok
+}
+
 // Position is a line of a file.
 type Position struct {
 	File string
@@ -206,6 +212,11 @@ type WorkerGroup struct {
 	Locations    []string `json:"locations" doc:"locations to spread new servers across"`
 	Count        int      `json:"count" doc:"desired number of workers"`
 	ReplaceAfter string   `json:"replaceAfter,omitempty" doc:"how long a node may be down before auto-repair replaces it, or never; default: 30m"`
+
+	Config    string            `json:"config,omitempty" doc:"config of its members, instead of the cluster's"`
+	Schematic string            `json:"schematic,omitempty" doc:"schematic of its members, instead of the cluster's"`
+	Labels    map[string]string `json:"labels,omitempty" doc:"labels for its nodes"`
+	Taints    []string          `json:"taints,omitempty" doc:"taints for its nodes, like dedicated=db:NoSchedule"`
 }
 
 // Notifier is an alert channel.

@@ -1,6 +1,7 @@
 package patches
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -167,7 +168,8 @@ func (t *Trial) checkAllServers(ctx context.Context) (broken, warnings []BrokenG
 		}
 		warned.add(t.servers[i], o.allWarnings()...)
 	}
-	return failed.grouped(t), append(warned.grouped(t), t.exampleWarnings(ctx)...), ctx.Err()
+	ofPools, err := t.poolWarnings(ctx)
+	return failed.grouped(t), slices.Concat(warned.grouped(t), t.exampleWarnings(ctx), ofPools), cmp.Or(ctx.Err(), err)
 }
 
 // allWarnings returns the warnings, and the refusals that do not block a save.

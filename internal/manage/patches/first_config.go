@@ -20,7 +20,7 @@ func (r *Renderer) FirstConfig(ctx context.Context, s fleet.Server, installID st
 	if err != nil {
 		return nil, err
 	}
-	rules, err := r.Store.Rules(ctx, cfg.Cluster.ID)
+	rules, err := r.Store.NodeRules(ctx, s)
 	if err == nil && len(fleet.TaintingRules(&s, rules)) > 0 {
 		cfg.YAML, err = machineconfig.WithStartupTaint(cfg.YAML)
 	}

@@ -129,11 +129,15 @@ func (t *Trial) plan(ctx context.Context, refusal error, running RunningConfigFu
 		return Plan{}, err
 	}
 
+	ofPools, err := t.poolWarnings(ctx)
+	if err != nil {
+		return Plan{}, err
+	}
 	p, err := buildPlan(t, all)
 	if err == nil {
 		p.Upgrades, err = t.pendingUpgrades(ctx, running != nil)
 	}
-	p.Refusal, p.Warnings = refusal, slices.Concat(p.Warnings, t.warnings, t.exampleWarnings(ctx))
+	p.Refusal, p.Warnings = refusal, slices.Concat(p.Warnings, t.warnings, t.exampleWarnings(ctx), ofPools)
 	return p, err
 }
 

@@ -87,7 +87,7 @@ func (ad *Adopter) Adopt(ctx context.Context, actor, ref string) (fleet.Server, 
 
 // keepForeignRules keeps the labels and taints of another manager's rules, which would count as those of deleted rules.
 func (ad *Adopter) keepForeignRules(ctx context.Context, s fleet.Server) error {
-	rules, err := ad.Store.Rules(ctx, s.Assignment.ClusterID)
+	rules, err := ad.Store.NodeRules(ctx, s)
 	if err != nil {
 		return err
 	}

@@ -112,6 +112,7 @@ type Batch struct {
 	fleet.OrderSpec
 
 	prices map[string]fleet.Price // by location; if set, each order's Agreed is the price of its first location
+	roll   fleet.GroupRoll        // its members do not count when servers are spread across locations
 }
 
 // AddOrders stores and audits the orders of a batch. Their numbers follow the highest that was ever used, and each tries first the
@@ -152,7 +153,7 @@ func (b Batch) plan(highest int, group []fleet.Order) ([]fleet.Order, error) {
 	used := map[string]int{}
 	for _, order := range group {
 		stays := order.State != fleet.OrderLeaving && order.State != fleet.OrderDeleting
-		if stays {
+		if stays && !b.roll.Includes(order.ID) {
 			used[locationOf(order)]++
 		}
 	}

@@ -91,8 +91,8 @@ func (o *Operations) checkGroup(ctx context.Context, id string, maxGap time.Dura
 	}
 
 	switch {
-	case d.discard != "":
-		return o.checkGroup(ctx, id, maxGap) // to start its removal, and order its successor
+	case d.discard != "" || d.retire != "":
+		return o.checkGroup(ctx, id, maxGap) // to start its removal, and order what is missing
 	case d.order > 0:
 		_, err = o.StartOrders(ctx, groupActor, f.cluster.ID)
 	case d.replace != "":
@@ -157,7 +157,8 @@ func (o *Operations) editGroup(ctx context.Context, seen fleet.WorkerGroup, chan
 }
 
 func (o *Operations) saveDecision(ctx context.Context, f groupFacts, d groupDecision) error {
-	if d.order == 0 && d.discard == "" && d.replace == "" && d.silence == f.group.Silence && reflect.DeepEqual(d.hold, f.group.Hold) {
+	acts := d.order > 0 || d.discard != "" || d.replace != "" || d.retire != ""
+	if !acts && d.silence == f.group.Silence && reflect.DeepEqual(d.hold, f.group.Hold) {
 		return nil
 	}
 	return o.editGroup(ctx, f.group, func(e *store.Edit, g *fleet.WorkerGroup) error {
@@ -165,7 +166,10 @@ func (o *Operations) saveDecision(ctx context.Context, f groupFacts, d groupDeci
 		switch {
 		case d.order > 0:
 			g.Revision++
-			return orderMissing(ctx, e, f.cluster, *g, d.order)
+			return orderMissing(ctx, e, f.cluster, *g, d)
+		case d.retire != "":
+			g.Revision++
+			g.Removals = append(g.Removals, fleet.GroupRemoval{MemberID: d.retire, Actor: g.Roll.Actor, At: f.now, By: g.Roll.By})
 		case d.replace != "":
 			g.Revision++
 			g.Silence = fleet.GroupSilence{}
@@ -183,14 +187,15 @@ func (o *Operations) saveDecision(ctx context.Context, f groupFacts, d groupDeci
 	})
 }
 
-// orderMissing counts the rows of a locked group, and orders what it lacks, up to limit.
-func orderMissing(ctx context.Context, e *store.Edit, c fleet.Cluster, g fleet.WorkerGroup, limit int) error {
+// orderMissing counts the rows of a locked group, and orders what it lacks, up to d.order.
+func orderMissing(ctx context.Context, e *store.Edit, c fleet.Cluster, g fleet.WorkerGroup, d groupDecision) error {
 	orders, err := e.Orders(ctx, store.OrderFilter{GroupID: g.ID, Open: true})
 	if err != nil {
 		return err
 	}
 	_, err = AddOrders(ctx, e, Batch{
-		ClusterID: c.ID, AccountID: g.AccountID, GroupID: g.ID, Actor: groupActor, Prefix: c.Name + "-" + g.Name, Count: min(limit, g.Missing(orders)),
+		ClusterID: c.ID, AccountID: g.AccountID, GroupID: g.ID, Actor: groupActor, Prefix: c.Name + "-" + g.Name,
+		Count: min(d.order, g.Missing(orders)+d.surge), roll: g.Roll,
 		OrderSpec: fleet.OrderSpec{Role: fleet.Worker, Type: g.Type, Locations: g.Locations, Agreed: g.Agreed},
 	})
 	return err

@@ -32,7 +32,7 @@ type groupFacts struct {
 	maxGap         time.Duration // between two checks that count as one watch
 	pace           float64
 
-	// The rest is known only if a member is not ready.
+	// The rest is known only if a member is not ready, or a roll may advance.
 	seesCluster bool     // Kubernetes answers, and all control planes are Ready and answer
 	isBusy      bool     // an operation works on the cluster as a whole
 	othersDown  []string // nodes outside the group that are not Ready, and not switched off
@@ -56,6 +56,8 @@ type memberFacts struct {
 // groupDecision is what a group does next.
 type groupDecision struct {
 	order   int    // the number of servers to order
+	surge   int    // how many of them may exceed the count
+	retire  string // ID of a member whose successor in a roll is Ready
 	discard string // ID of a member that is lost already, or has never held data
 	replace string // ID of a dead member's server
 	silence fleet.GroupSilence
@@ -86,7 +88,7 @@ func decide(f groupFacts) groupDecision {
 	d := decideOnSilence(f)
 	missing := f.group.Missing(f.orders)
 	if missing <= 0 && d.replace == "" {
-		return d
+		return decideOnRoll(f, d)
 	}
 	if hold := orderHold(f); hold.Reason != "" {
 		return groupDecision{silence: d.silence, hold: hold}
@@ -112,13 +114,17 @@ func limitToAgreedCount(f groupFacts, d groupDecision, missing int) groupDecisio
 
 	d.order, d.replace = max(0, missing-extra+successors), ""
 	if d.order == 0 && len(f.detached) > 0 {
-		name := f.detached[0].Name
-		d.hold = fleet.GroupHold{
-			Reason: name + " left the pool but is still billed, so another server needs confirmation", NeedsPerson: true,
-			Hint: fleet.Advicef("%s. Or delete it: %s", f.confirmHint("to pay for both"), fleet.Command("server destroy", name)),
-		}
+		d.hold = detachedHold(f)
 	}
 	return d
+}
+
+func detachedHold(f groupFacts) fleet.GroupHold {
+	name := f.detached[0].Name
+	return fleet.GroupHold{
+		Reason: name + " left the pool but is still billed, so another server needs confirmation", NeedsPerson: true,
+		Hint: fleet.Advicef("%s. Or delete it: %s", f.confirmHint("to pay for both"), fleet.Command("server destroy", name)),
+	}
 }
 
 // decideOnFailures gives a new server that has not joined one successor.
@@ -137,6 +143,8 @@ func decideOnFailures(f groupFacts, failed []memberFacts) groupDecision {
 		hold.Hint = fleet.Advicef("create another server: %s. When it has joined, swap the two: %s",
 			fleet.Command("server create", "", "--cluster", f.cluster.Name, "--type", m.Order.Type, "--location", m.Order.Location),
 			g.Command("scale", f.cluster.Name, "--add", fleet.NamePlaceholder, "--remove", m.Name))
+	case g.Roll.Active():
+		hold = failedRollHold(f, m)
 	case len(failed) > 1 || followsFailure:
 		hold.Reason = "two new servers in a row have failed"
 	case m.isListed: // it has joined late, or after the backup from which the records come, and may hold data
@@ -184,7 +192,7 @@ func (f groupFacts) confirmHint(purpose string) fleet.Advice {
 func decideOnSilence(f groupFacts) (d groupDecision) {
 	i := slices.IndexFunc(f.members, func(m memberFacts) bool {
 		isOverdue := m.presentsCertificate && f.now.Sub(m.Server.StateSince) >= f.paced(f.group.ReplaceAfter)
-		return m.State == client.MemberNotReady && (m.isSilent || isOverdue)
+		return m.State == client.MemberNotReady && (m.isSilent || isOverdue) && !f.group.Roll.Includes(m.ID)
 	})
 	if i < 0 || f.group.ReplaceAfter == 0 || f.replacement.ID != "" && !f.replacement.State.IsFinal() {
 		return d

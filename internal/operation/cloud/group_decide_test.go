@@ -44,6 +44,8 @@ func TestDecide(t *testing.T) {
 		return fleet.Order{Name: "x", State: state, CreatedAt: at, OrderProgress: fleet.OrderProgress{ClosedAt: at}}
 	}
 	well := func(*groupFacts) {}
+	rolling := func(f *groupFacts) { f.group.Roll.Members = []string{"a", "b"} }
+	surged := func(f *groupFacts) { rolling(f); f.group.Count = 2 }
 
 	for _, c := range []struct {
 		name        string
@@ -68,6 +70,15 @@ func TestDecide(t *testing.T) {
 			f.orders = append(f.orders, closed(fleet.OrderGone, ago(30)), closed(fleet.OrderGone, ago(20)), closed(fleet.OrderGone, ago(10)))
 		}, "", "keep failing"},
 		{"pause", grown, func(f *groupFacts) { f.group.Hold = fleet.GroupHold{Reason: "no answer", RetryAt: ago(-1)} }, "", "no answer"},
+
+		{"a roll orders first", rolling, well, "order 1", ""},
+		{"the successor is Ready", surged, well, "retire a", ""},
+		{"it is still being installed", surged, func(f *groupFacts) { f.members[2].Order.State = fleet.OrderCreated }, "", ""},
+		{"it is not Ready", surged, func(f *groupFacts) { f.members[2].State = client.MemberNotReady }, "", "waiting for c"},
+		{"a broken member goes first", surged, func(f *groupFacts) { f.members[1].State = client.MemberNotReady }, "retire b", ""},
+		{"a roll replaces its dead member", rolling, dead, "order 1", ""},
+		{"a roll yields to an upgrade", surged, func(f *groupFacts) { f.isBusy = true }, "", "another operation"},
+		{"no second extra server", rolling, func(f *groupFacts) { f.detached = []manage.DetachedMember{{}} }, "person", "billed"},
 
 		{"dead", dead, well, "watch replace a", ""},
 		{"not for long", dead, func(f *groupFacts) { f.group.Silence.Since = ago(29) }, "watch", ""},
@@ -124,6 +135,7 @@ func describeDecision(d groupDecision) string {
 		{d.order > 0, fmt.Sprint("order ", d.order)},
 		{d.discard != "", "discard " + d.discard},
 		{d.replace != "", "replace " + d.replace},
+		{d.retire != "", "retire " + d.retire},
 		{d.hold.NeedsPerson, "person"},
 	} {
 		if part.applies {

@@ -51,7 +51,7 @@ func (o *Operations) lookAtGroup(ctx context.Context, f *groupFacts) error {
 	isSuspect := func(m memberFacts) bool {
 		return m.State == client.MemberNotReady || m.State == client.MemberFailed || m.isDeleted && !f.group.IsRemoving(m.ID)
 	}
-	if !slices.ContainsFunc(f.members, isSuspect) {
+	if !slices.ContainsFunc(f.members, isSuspect) && !f.rollMayAdvance() {
 		return nil
 	}
 	report, err := health.Inspect(ctx, o.Runner, f.cluster.ID)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/manage"
@@ -16,15 +17,19 @@ import (
 // loadTidyGroup is loadGroup, after the group has forgotten the members that have left and the removals that are done.
 func (o *Operations) loadTidyGroup(ctx context.Context, id string) (groupFacts, error) {
 	f, err := o.loadGroup(ctx, id)
-	isDone := func(r fleet.GroupRemoval) bool { _, isMember := f.member(r.MemberID); return !isMember }
+	isMember := func(id string) bool { _, ok := f.member(id); return ok }
+	isDone := func(r fleet.GroupRemoval) bool { return !isMember(r.MemberID) }
+	toReplace := lists.Filter(f.group.Roll.Members, isMember)
+	replaced := len(f.group.Roll.Members) - len(toReplace)
 	left := slices.DeleteFunc(slices.Clone(f.members), func(m memberFacts) bool { return !m.HasLeft })
-	if err != nil || len(left) == 0 && !slices.ContainsFunc(f.group.Removals, isDone) {
+	if err != nil || len(left)+replaced == 0 && !slices.ContainsFunc(f.group.Removals, isDone) {
 		return f, err
 	}
 
 	err = o.editGroup(ctx, f.group, func(e *store.Edit, g *fleet.WorkerGroup) error {
 		g.Revision++
 		g.Removals = slices.DeleteFunc(g.Removals, isDone)
+		g.Roll.Members, g.Roll.Replaced = toReplace, g.Roll.Replaced+replaced
 		for _, m := range left {
 			if err := releaseMember(ctx, e, g, m.GroupMember, false); err != nil {
 				return err
@@ -143,11 +148,11 @@ func (o *Operations) spareMember(ctx context.Context, seen fleet.WorkerGroup, m 
 	})
 }
 
-// stopRemovals forgets all removals, because a person has cancelled one. Their servers count as members again.
+// stopRemovals forgets all removals and any roll, because a person has cancelled one. Their servers count as members again.
 func (o *Operations) stopRemovals(ctx context.Context, seen fleet.WorkerGroup, cancelled string) error {
 	return o.editGroup(ctx, seen, func(e *store.Edit, g *fleet.WorkerGroup) error {
 		g.Revision++
-		g.Removals, g.Deleting = nil, false
+		g.Removals, g.Deleting, g.Roll = nil, false, fleet.GroupRoll{}
 		text := fmt.Sprintf("node pool %s stops scaling down: the removal of %s was cancelled", g.Name, cancelled)
 		return e.Audit(ctx, groupActor, "group.set", "cluster", g.ClusterID, text)
 	})

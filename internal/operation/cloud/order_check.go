@@ -56,7 +56,7 @@ func (p *pass) followPool(ctx context.Context, order *fleet.Order) (bool, error)
 // for equal orders. It returns false without an error while the image is being built.
 func (p *pass) passesPreflight(ctx context.Context, driver provider.CloudDriver, order fleet.Order, location string) (bool, error) {
 	order.Locations = []string{location}
-	key := fmt.Sprint(order.AccountID, order.OrderSpec)
+	key := fmt.Sprint(order.AccountID, order.GroupID, order.OrderSpec)
 	p.mu.Lock()
 	if p.preflights[key] == nil {
 		p.preflights[key] = sync.OnceValues(func() (bool, error) { return p.preflightOrder(ctx, driver, order) })
@@ -69,6 +69,9 @@ func (p *pass) passesPreflight(ctx context.Context, driver provider.CloudDriver,
 func (p *pass) preflightOrder(ctx context.Context, driver provider.CloudDriver, order fleet.Order) (ready bool, err error) {
 	purchase := manage.Purchase{OrderSpec: order.OrderSpec, Name: order.Name, AccountID: order.AccountID, Driver: driver}
 	if purchase.Cluster, err = p.Store.Cluster(ctx, order.ClusterID); err != nil {
+		return false, err
+	}
+	if purchase.Pool, err = p.Manager.PoolSettings(ctx, order); err != nil {
 		return false, err
 	}
 	if purchase.Catalog, err = p.catalog(ctx, order.AccountID); err != nil {

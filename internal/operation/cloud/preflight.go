@@ -95,8 +95,10 @@ func standInServer(p manage.Purchase) (fleet.Server, error) {
 		ID: fleet.NewID(), Name: p.Name, AccountID: p.AccountID, Provider: fleet.HetznerCloud, ProviderID: "1",
 		Product: t.Name, Location: p.Locations[0], Architecture: t.Architecture, State: fleet.Known,
 		IPv4: exampleIPv4, IPv6: exampleIPv6, IPv6Net: exampleIPv6Net,
-		Facts:      fleet.Facts{Cores: t.Cores, MemoryBytes: int64(t.MemoryGB * (1 << 30)), Disks: []fleet.Disk{disk}},
-		Assignment: fleet.Assignment{ClusterID: p.Cluster.ID, Role: p.Role},
+		Facts: fleet.Facts{Cores: t.Cores, MemoryBytes: int64(t.MemoryGB * (1 << 30)), Disks: []fleet.Disk{disk}},
+		Assignment: fleet.Assignment{
+			ClusterID: p.Cluster.ID, Role: p.Role, ConfigID: p.Pool.ConfigID, SchematicID: p.Pool.SchematicID,
+		},
 	}, err
 }
 

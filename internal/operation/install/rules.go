@@ -20,7 +20,7 @@ import (
 
 // taintOnceRegistered does not wait until the node is Ready: the operator of its CNI may not tolerate the startup taint.
 func (o *Operations) taintOnceRegistered(ctx context.Context, run *workflow.Run, s fleet.Server) error {
-	rules, err := o.Store.Rules(ctx, s.Assignment.ClusterID)
+	rules, err := o.Store.NodeRules(ctx, s)
 	if err != nil || len(fleet.TaintingRules(&s, rules)) == 0 {
 		return err
 	}
@@ -38,7 +38,7 @@ func (o *Operations) applyNodeRules(ctx context.Context, run *workflow.Run, s fl
 		return err
 	}
 	defer k.Close()
-	rules, err := o.Store.Rules(ctx, s.Assignment.ClusterID)
+	rules, err := o.Store.NodeRules(ctx, s)
 	if err != nil {
 		return err
 	}

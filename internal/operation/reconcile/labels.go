@@ -10,7 +10,7 @@ import (
 
 // applyRules brings a node's labels and taints in line with the rules.
 func (r *Reconciler) applyRules(ctx context.Context, k *kube.Cluster, s fleet.Server, n kube.Node) error {
-	rules, err := r.Store.Rules(ctx, s.Assignment.ClusterID)
+	rules, err := r.Store.NodeRules(ctx, s)
 	if err != nil {
 		return err
 	}
