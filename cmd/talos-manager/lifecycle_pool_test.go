@@ -1,8 +1,12 @@
 package main
 
 import (
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
+
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 )
 
 // pausePool checks that a paused pool buys no successor for a deleted member until it resumes.
@@ -25,4 +29,45 @@ func (c *clusterModel) deletePool() {
 		}
 		return c.verifySize()
 	}, "pool", "delete", c.name, "pool", "--yes", "--wait")
+}
+
+// configurePool checks that the existing members and a new one get the pool's settings, and then removes the taint.
+func (c *clusterModel) configurePool() {
+	config := fmt.Sprintf("%s-config-%d", c.name, len(c.history))
+	c.cli("config", "create", config)
+	c.cli("pool", "update", c.name, "pool", "--config", config, "--label", "config="+config, "--taint", "own=x:NoSchedule")
+	awaitTaints := func(want int) {
+		c.await(func() error {
+			taints := c.kubectl("get", "nodes", "-l", "config="+config, "-o", "jsonpath={.items[*].spec.taints[*].key}")
+			if got := lists.Filter(strings.Fields(taints), func(key string) bool { return key == "own" }); len(got) != want {
+				return fmt.Errorf("want %d labeled and tainted nodes, got the taints %q", want, taints)
+			}
+			return nil
+		})
+	}
+	awaitTaints(c.poolSize)
+	if c.canGrowPool() {
+		c.wantTaintedThroughout("own", func() { c.scale(c.poolSize + 1) })
+		awaitTaints(c.poolSize)
+	}
+	if out := c.cli("server", "list", "-o", "json"); strings.Count(out, `"`+config+`"`) != c.poolSize {
+		c.t.Fatalf("want %d servers with config %s: %s", c.poolSize, config, out)
+	}
+	c.cli("pool", "update", c.name, "pool", "--remove-taint", "own")
+	awaitTaints(0)
+}
+
+// rollPool checks that each member is replaced exactly once.
+func (c *clusterModel) rollPool() {
+	old := c.machines(c.poolPattern())
+	c.allow(c.poolSize, c.poolPattern(), bought, deleted, wiped)
+	c.cli("pool", "update", c.name, "pool", "--roll", "--yes") // not repeated: that could start a second roll
+	c.change(func() error {
+		for _, m := range c.machines(c.poolPattern()) {
+			if slices.Contains(old, m) {
+				return errors.New("an old member still exists")
+			}
+		}
+		return c.verifySize()
+	}, "pool", "show", c.name, "pool", "--wait")
 }

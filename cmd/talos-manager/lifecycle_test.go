@@ -46,6 +46,8 @@ var actions = []action{
 	{"each control plane off", 3, (*clusterModel).isHighlyAvailable, (*clusterModel).powerOffEachControlPlane},
 	{"scale the pool", 5, (*clusterModel).isUp, (*clusterModel).scaleAtRandom},
 	{"pause the pool", 2, (*clusterModel).hasPoolMember, (*clusterModel).pausePool},
+	{"configure the pool", 2, (*clusterModel).hasPoolMember, (*clusterModel).configurePool},
+	{"roll the pool", 2, (*clusterModel).hasPoolMember, (*clusterModel).rollPool},
 	{"delete the pool", 2, (*clusterModel).hasPoolMember, (*clusterModel).deletePool},
 	{"grow a tainted pool", 2, (*clusterModel).canGrowPool, (*clusterModel).growTaintedPool},
 	{"patch and apply", 2, (*clusterModel).isUp, (*clusterModel).patchAndApply},
@@ -111,6 +113,8 @@ func runScenario(t *testing.T) {
 	l.step("destroy", c.destroy)
 	l.step("up after destroy", func() { c.upInCloud(2) })
 	l.step("scale the pool", func() { c.scale(1) })
+	l.step("roll the pool", c.rollPool)
+	l.step("configure the pool", c.configurePool)
 	l.step("delete the pool", c.deletePool)
 	l.step("down", func() { c.down() })
 	l.step("up after down", func() { c.upInCloud(2) })

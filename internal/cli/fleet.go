@@ -236,7 +236,7 @@ func (p *program) approveFleetPlan(ctx context.Context, plan client.FleetPlan, c
 	if removed := removals(plan); len(removed) > 0 {
 		question += ", and remove " + fleet.JoinTruncated(removed, 10)
 	}
-	question += describeConsent(plan.Consent)
+	question += describeConsent(plan.Consent, plan.Groups...)
 	return dialog.ConfirmYes(ctx, term.WrapText(term.StripControlChars(question)+"?", term.MaxTextWidth-len(" [y/N] y")))
 }
 

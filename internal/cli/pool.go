@@ -27,7 +27,7 @@ A paused pool orders, repairs and deletes nothing. After a restore of the manage
 // poolActions are the commands for one pool. Their flags are in addition to --dry-run and --yes.
 var poolActions = map[string]action{
 	"create": {
-		"CLUSTER [POOL]", "type location count account add auto-repair-after max-monthly wait timeout",
+		"CLUSTER [POOL]", "type location count account add auto-repair-after config schematic label taint max-monthly wait timeout",
 		`Create a node pool; the default name is "worker"`, "prod db --type cpx32 --location fsn1,nbg1 --count 3 --wait",
 	},
 	"scale": {
@@ -35,17 +35,22 @@ var poolActions = map[string]action{
 		"Scale a node pool up or down", "prod --count 5 --wait\nprod db --remove prod-db-2",
 	},
 	"update": {
-		"CLUSTER [POOL]", "type location auto-repair-after max-monthly wait timeout",
-		"Change auto-repair, or the type and locations of new servers", "prod db --auto-repair-after never",
+		"CLUSTER [POOL]", "type location auto-repair-after config schematic label taint remove-label remove-taint " +
+			"roll cancel-roll max-monthly wait timeout",
+		"Change the settings of a node pool, or replace its servers",
+		"prod db --config postgres --taint dedicated=db:NoSchedule\nprod db --type cpx42 --roll --wait",
 	},
 	"delete": {"CLUSTER POOL", "keep-servers wait timeout", "Delete a node pool and its servers", "prod db --wait"},
-	"pause":  {"CLUSTER [POOL]", "", "Pause scaling and auto-repair", "prod db"},
+	"pause":  {"CLUSTER [POOL]", "", "Pause scaling, auto-repair and a roll", "prod db"},
 	"resume": {"CLUSTER [POOL]", "count add remove max-monthly wait timeout", "Resume a paused node pool", "prod db"},
 	"show":   {"CLUSTER [POOL]", "wait timeout", "Show a node pool and its servers", "prod db"},
 }
 
 // changeFlags are the flags that change a pool.
-var changeFlags = []string{"type", "location", "count", "auto-repair-after", "add", "remove", "keep-servers", "account"}
+var changeFlags = []string{
+	"type", "location", "count", "auto-repair-after", "add", "remove", "keep-servers", "account",
+	"config", "schematic", "label", "taint", "remove-label", "remove-taint", "roll", "cancel-roll",
+}
 
 func (p *program) poolCommand() *cobra.Command {
 	noun := p.newGroupCommand("pool", "Create, scale and delete node pools of Cloud workers", poolHelp, p.poolList())
@@ -185,6 +190,9 @@ func (p *program) newWorkersCommand() (*workersCommand, *cobra.Command) {
 	f.StringVar(&change.Monthly, "max-monthly", "", "with --yes: refuse if the pool's net monthly cost exceeds this")
 	f.BoolVarP(&w.confirmed, "yes", "y", false, "skip the confirmation prompt")
 	f.BoolVar(&w.dryRun, "dry-run", false, "only show what would be ordered and deleted, and the cost")
+	f.BoolVar(&change.Roll, "roll", false, "replace all members with new servers, one at a time")
+	f.BoolVar(&change.CancelRoll, "cancel-roll", false, "replace no further members")
+	w.addSettingsFlags(cmd)
 	w.wait.addFlags(cmd)
 	p.completeFlag(cmd, "account", accountNames)
 	p.completeFlag(cmd, "type", serverTypeNames(&change.Account))

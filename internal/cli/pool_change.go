@@ -23,6 +23,7 @@ type workersCommand struct {
 	*program
 	group             string
 	change            client.WorkerGroupChange
+	settings          poolSettingsFlags
 	count             int
 	dryRun, confirmed bool
 	wait              waitFlags
@@ -32,6 +33,9 @@ type workersCommand struct {
 func (w *workersCommand) applyChange(ctx context.Context, c *client.Client, cluster string) error {
 	if w.cmd.Flags().Changed("count") {
 		w.change.Count = &w.count
+	}
+	if err := w.readSettingsFlags(ctx, c, cluster); err != nil {
+		return err
 	}
 	plan, err := c.PreviewWorkerGroup(ctx, cluster, w.group, w.change)
 	if err != nil {
@@ -63,7 +67,7 @@ func (w *workersCommand) applyChange(ctx context.Context, c *client.Client, clus
 // confirm shows the plan. It asks if that costs money, deletes a server, or lets the manager delete one later.
 func (w *workersCommand) confirm(ctx context.Context, plan client.WorkerGroupPlan) error {
 	writeGroupPlans(w.Err, plan)
-	question := describeConsent(plan.Change.GroupConsent)
+	question := describeConsent(plan.Change.GroupConsent, plan)
 	deletes := w.change.End || w.change.Delete
 	enablesRepair := w.change.ReplaceAfter != "" && w.change.ReplaceAfter != "never"
 	switch {
@@ -81,9 +85,13 @@ func (w *workersCommand) confirm(ctx context.Context, plan client.WorkerGroupPla
 }
 
 // describeConsent returns the part of a question that asks for a sum and for removals, with a leading comma.
-func describeConsent(c client.GroupConsent) (text string) {
+func describeConsent(c client.GroupConsent, plans ...client.WorkerGroupPlan) (text string) {
+	var currency string
+	for _, plan := range plans {
+		currency, c.Remove = cmp.Or(currency, plan.Currency), slices.Concat(c.Remove, plan.Change.Replace)
+	}
 	if c.Monthly != "" {
-		text += ", pay up to " + c.Monthly + " net per month"
+		text += ", pay up to " + strings.TrimSpace(c.Monthly+" "+currency) + " net per month" // an older manager sends none
 	}
 	if len(c.Remove) > 0 {
 		text += ", and destroy " + strings.Join(c.Remove, ", ")
@@ -145,10 +153,16 @@ func (w *workersCommand) awaitGroup(ctx context.Context, c *client.Client, g cli
 	if w.wait.timeout > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeoutCause(ctx, w.wait.timeout, fleet.Errorf(fleet.Unavailable,
-			"node pool %s is still scaling after %s", g.Name, w.wait.timeout))
+			"node pool %s is still changing after %s", g.Name, w.wait.timeout))
 		defer cancel()
 	}
+	rolled, summary := g.Replacing, ""
+	isRolled := func(m client.GroupMember) bool { return slices.Contains(rolled, m.Name) }
 	for {
+		if len(g.Replacing) > 0 && g.Summary != summary {
+			summary = g.Summary
+			w.Notef("node pool %s: %s", g.Name, summary)
+		}
 		var stopped error
 		switch joined := g.Ready + g.AwaitingCNI; {
 		case g.Operation != "":
@@ -161,6 +175,8 @@ func (w *workersCommand) awaitGroup(ctx context.Context, c *client.Client, g cli
 				return g, err
 			}
 			stopped = ops[0].Err()
+		case !g.Busy && slices.ContainsFunc(g.Members, isRolled):
+			return g, fleet.Errorf(fleet.Refused, "the roll of node pool %s has not finished: %s", g.Name, g.Summary)
 		case g.Paused, !g.Busy && joined < g.Count, !g.Busy && len(g.Members) > joined:
 			return g, fleet.Errorf(fleet.Refused, "node pool %s has %s", g.Name, g.Summary)
 		case !g.Busy:
@@ -199,6 +215,7 @@ func writeGroups(t *term.Table, groups ...client.WorkerGroup) {
 			replaced = "auto-repair is disabled"
 		}
 		writeIndented(t, "", fmt.Sprintf("New servers are %s in %s; %s.", g.Type, strings.Join(g.Locations, ", "), replaced))
+		writePoolSettings(t, g)
 		if len(g.Members) == 0 {
 			continue
 		}

@@ -74,7 +74,7 @@ func (g groupRow) status() page.Status {
 	switch {
 	case g.NeedsPerson:
 		status.Tone = page.Broken
-	case g.Operation != "":
+	case g.Operation != "" || g.Busy && len(g.Replacing) > 0:
 		status.Tone = page.Working
 	case g.Ready == g.Count && len(g.Members) == g.Count:
 		status.Tone = page.Ok

@@ -31,6 +31,8 @@ type groupData struct {
 	Catalog    catalog            // zero if the viewer may not spend money
 	Values     url.Values
 	Candidates []fleet.Server // the workers that could join
+
+	Configs, Schematics []page.Option
 }
 
 func groupPath(c fleet.Cluster) string { return "/clusters/" + c.ID + "/workers" }
@@ -68,8 +70,12 @@ func (s *Site) LoadGroupPage(r *http.Request) (page.View, error) {
 	if err := s.loadGroupChoices(ctx, c, groups, &d); err != nil {
 		return page.View{}, err
 	}
+	if err := s.loadSettingsOptions(ctx, &d); err != nil {
+		return page.View{}, err
+	}
 	if r.Method != http.MethodPost {
 		d.Values = d.propose(given, groups)
+		proposeSettings(d.Values, d.Group)
 	}
 	if d.Catalog.Problem != nil && d.Group.Name == "" {
 		return groupView(c, d.Form, problemPage(d.Form, d.Catalog)), nil
@@ -129,7 +135,7 @@ func (d groupData) propose(flags url.Values, groups []client.WorkerGroup) url.Va
 	return url.Values{
 		"group": {cmp.Or(flags.Get("group"), g.Name)}, "count": {cmp.Or(flags.Get("count"), strconv.Itoa(g.Count))}, "type": {cmp.Or(flags.Get("type"), g.Type)},
 		"location": g.Locations, "replaceAfter": {cmp.Or(flags.Get("replace-after"), g.ReplaceAfter)},
-		"add": list("add"), "remove": list("remove"), "end": flags["end"],
+		"add": list("add"), "remove": list("remove"), "end": flags["end"], "cancelRoll": flags["cancel-roll"],
 	}
 }
 
@@ -165,10 +171,16 @@ func parseGroupChange(form url.Values) (change client.WorkerGroupChange, err err
 	if field.IsTrue(form.Get("end")) {
 		return client.WorkerGroupChange{End: true}, nil
 	}
+	if pause, cancel := field.IsTrue(form.Get("pause")), field.IsTrue(form.Get("cancelRoll")); pause || cancel {
+		return client.WorkerGroupChange{Pause: pause, CancelRoll: cancel}, nil
+	}
 	change = client.WorkerGroupChange{
 		Account: form.Get("account"), Type: form.Get("type"), Locations: form["location"], ReplaceAfter: strings.TrimSpace(form.Get("replaceAfter")), Add: form["add"],
 	}
-	change.Remove = form["remove"]
+	change.Remove, change.Roll = form["remove"], field.IsTrue(form.Get("roll"))
+	if err := parseSettings(form, &change); err != nil {
+		return change, err
+	}
 	if strings.TrimSpace(form.Get("count")) == "" { // 0 would delete all
 		return change, page.AtField("count", fleet.Errorf(fleet.Invalid, "the number of workers is required"))
 	}
@@ -203,7 +215,11 @@ func (s *Site) planGroup(ctx context.Context, c fleet.Cluster, form url.Values) 
 	if err != nil {
 		return client.WorkerGroupPlan{}, err
 	}
-	if g.NeedsPerson && change.Count == nil && !change.End { // repeating the count resumes a pool, and confirms its cost
+	switch {
+	case change.Count != nil || change.End || change.Pause || change.CancelRoll:
+	case len(g.Replacing) > 0 && len(change.Remove) > 0: // the roll orders another server
+		change.Count = new(g.Count + len(change.Add))
+	case g.NeedsPerson || g.Paused: // repeating the count resumes a pool, and confirms its cost
 		change.Count = new(max(0, g.Count+len(change.Add)-len(change.Remove)))
 	}
 	plan, err := s.Manager.PreviewWorkerGroup(ctx, c.ID, name, change)
@@ -220,7 +236,7 @@ func (s *Site) loadGroupPreview(r *http.Request, c fleet.Cluster) (page.View, er
 	}
 	form := page.ActionForm{
 		Name: groupForm, Title: "Node pool " + plan.Name + " of " + c.Name, Post: groupPath(c), Back: editURL(r, groupPath(c)), Small: true,
-		Summary: plan.Does[0], Button: groupButton(plan), LosesData: len(plan.Change.Remove) > 0,
+		Summary: plan.Does[0], Button: groupButton(plan), LosesData: destroysMembers(plan),
 	}
 	if plan.Change.Monthly != "" {
 		form.Hint = "Net, at current prices."
@@ -228,16 +244,27 @@ func (s *Site) loadGroupPreview(r *http.Request, c fleet.Cluster) (page.View, er
 	return groupView(c, form, groupPreviewPage(form, plan, choicesOf(r.PostForm))), nil
 }
 
+func destroysMembers(plan client.WorkerGroupPlan) bool {
+	return len(plan.Change.Remove)+len(plan.Change.Replace) > 0
+}
+
 func groupButton(plan client.WorkerGroupPlan) string {
+	monthly := plan.Change.Monthly + " " + plan.Currency
 	switch change := plan.Change; {
 	case change.End:
 		return "Delete pool, keep servers"
+	case change.Pause:
+		return "Pause node pool"
+	case change.CancelRoll:
+		return "Cancel roll"
+	case len(change.Replace) > 0:
+		return fmt.Sprintf("Replace %s, and pay up to %s per month", fleet.FormatCount(len(change.Replace), "worker"), monthly)
 	case len(change.Remove) > 0 && change.Monthly != "":
-		return fmt.Sprintf("Remove %s, and pay up to %s per month", fleet.FormatCount(len(change.Remove), "worker"), change.Monthly)
+		return fmt.Sprintf("Remove %s, and pay up to %s per month", fleet.FormatCount(len(change.Remove), "worker"), monthly)
 	case len(change.Remove) > 0:
 		return "Remove " + fleet.FormatCount(len(change.Remove), "worker")
 	case change.Monthly != "" && change.Count != nil:
-		return fmt.Sprintf("Run %s for up to %s per month", fleet.FormatCount(*change.Count, "worker"), change.Monthly)
+		return fmt.Sprintf("Run %s for up to %s per month", fleet.FormatCount(*change.Count, "worker"), monthly)
 	}
 	return "Save node pool"
 }
@@ -264,7 +291,7 @@ func (s *Site) SetGroup(w http.ResponseWriter, r *http.Request) error {
 	if err == nil && page.HashKey(plan) != r.PostForm.Get(shownField) {
 		return s.previewAgain(w, r, groupPath(c), "Nothing was saved, because the node pool or its price has changed. Review the new preview.")
 	}
-	if err == nil && len(plan.Change.Remove) > 0 {
+	if err == nil && destroysMembers(plan) {
 		err = page.CheckConfirmation(r, "remove workers from "+c.Name, c.Name)
 	}
 	if err == nil {

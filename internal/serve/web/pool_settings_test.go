@@ -1,0 +1,26 @@
+package web_test
+
+import (
+	"net/http"
+	"net/url"
+	"testing"
+)
+
+func TestThePoolFormChangesSettingsAndControlsARoll(t *testing.T) {
+	t.Parallel()
+	l := newLabWithNodes(t, "control-plane-1")
+	form := "/clusters/" + l.nodes.ClusterRecord(t).ID + "/workers"
+	values := url.Values{"type": {"cpx32"}, "count": {"1"}, "labels": {"tier=db"}, "taints": {"db:Never"}}
+	p := l.submit(t, l.get(t, form, http.StatusOK), form, values, http.StatusUnprocessableEntity)
+	p.assertFieldError(t, "group-taints", "unknown effect")
+	p = l.submit(t, p, form, oneValue("taints", "db:NoSchedule"), http.StatusOK)
+	l.submit(t, p, form, nil, http.StatusOK).assertText(t, "tier=db", "db:NoSchedule")
+
+	p = l.submit(t, l.get(t, form, http.StatusOK), form, oneValue("roll", "true"), http.StatusOK)
+	p.assertText(t, "Replace 1 worker, and pay up to 71.98 EUR")
+	p = l.submit(t, p, form, oneValue("confirm", "yes"), http.StatusUnprocessableEntity)
+	l.submit(t, p, form, oneValue("confirm", "prod"), http.StatusOK).assertText(t, "0 of 1 replaced", "tier=db")
+
+	p = l.submit(t, l.get(t, form, http.StatusOK), form, oneValue("cancelRoll", "true"), http.StatusOK)
+	l.submit(t, p, form, nil, http.StatusOK).assertNoText(t, "0 of 1 replaced")
+}
