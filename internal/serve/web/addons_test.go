@@ -42,9 +42,10 @@ func TestAnAddonIsSavedOnlyAsItsPreviewShowedIt(t *testing.T) {
 	p.assertText(t, "+ Deployment kube-system/metrics-server")
 	p = l.submit(t, p, post, oneValue("values", "replicas: 3"), http.StatusConflict)
 	l.get(t, tab, http.StatusOK).assertNoText(t, "Detach")
-	l.nodes.WaitSuccess(t, path.Base(l.submit(t, p, post, nil, http.StatusOK).path))
+	run := l.submit(t, p, post, nil, http.StatusOK).path
+	l.nodes.WaitSuccess(t, path.Base(run))
 
-	list := l.get(t, tab, http.StatusOK)
+	list := l.get(t, l.get(t, run, http.StatusOK).linkWithText(t, "Back to the add-ons of prod"), http.StatusOK)
 	l.get(t, list.linkWithText(t, "Remove…"), http.StatusOK).assertText(t, "- Deployment kube-system/metrics-server")
 	p = l.get(t, list.linkWithText(t, "Detach…"), http.StatusOK)
 	p.assertText(t, "replicas: 3", "--take-ownership")

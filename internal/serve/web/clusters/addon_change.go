@@ -3,6 +3,7 @@ package clusters
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
@@ -40,6 +41,14 @@ type addonChangeData struct {
 	Action string
 	Addon  client.Addon      // as it is saved
 	Plan   *client.AddonPlan // nil until the settings were previewed
+}
+
+func (d addonChangeData) command(cluster string) page.Command {
+	name := cmp.Or(d.Addon.Name, client.AddonMetricsServer)
+	return page.Command{
+		Label: fleet.Capitalize(d.Action) + " " + name, CLI: fmt.Sprintf("addon %s %s %s", d.Action, cluster, name),
+		API: fmt.Sprintf(`POST /api/v1/clusters/%s/addons/%s {"action": %q}`, cluster, name, d.Action),
+	}
 }
 
 // LoadAddonChangePage loads the page that installs, upgrades, removes or detaches an add-on.
@@ -82,7 +91,7 @@ func (s *Site) LoadAddonChangePage(r *http.Request) (page.View, error) {
 			return page.View{}, page.RejectedFormError{Load: s.LoadAddonChangePage, Err: err}
 		}
 	}
-	v := actionView(c, form, addonChangePage(form, d))
+	v := actionView(c, form, addonChangePage(form, d), d.command(c.Name))
 	v.Address = addonChangeURL(c.ID, d.Action, d.Addon.Name)
 	return v, nil
 }

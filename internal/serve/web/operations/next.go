@@ -41,6 +41,9 @@ func (s *Site) loadNextSteps(ctx context.Context, op fleet.Operation, nodes []ru
 		if v.Kind == verb.Firewall.Kind {
 			next.Back = []page.Option{{Value: "/clusters/" + cluster.ID + "/firewall", Name: "the firewall of " + cluster.Name}}
 		}
+		if v.Kind == verb.Addons.Kind {
+			next.Back = []page.Option{{Value: "/clusters/" + cluster.ID + "/addons", Name: "the add-ons of " + cluster.Name}}
+		}
 		if v.IsRollout() && countDone(nodes) < len(nodes) {
 			next.Offers = skippedNodesOffers(ctx, v, cluster)
 		} else {
