@@ -89,5 +89,8 @@ func validate(a fleet.Addon) error {
 	case len(a.Name) > maxNameLength:
 		return fleet.Errorf(fleet.Invalid, "an add-on name can have at most %d characters", maxNameLength)
 	}
-	return cmp.Or(fleet.CheckName("add-on", a.Name), fleet.CheckName("namespace", a.Namespace))
+	if err := fleet.CheckName("add-on", a.Name); err != nil {
+		return err
+	}
+	return fleet.CheckName("namespace", a.Namespace)
 }

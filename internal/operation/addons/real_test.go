@@ -2,8 +2,10 @@ package addons_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
+	"path"
 	"strings"
 	"testing"
 	"time"
@@ -25,8 +27,11 @@ import (
 func newRealLab(t *testing.T, api *kubetest.Server) lab {
 	ctx := t.Context()
 	l := lab{operationtest.New(t), t, api.Admin(t).CoreV1().RESTClient()}
-	l.Ops.Dial = func(ctx context.Context, network, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, network, strings.TrimPrefix(api.URL, "https://"))
+	l.Ops.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+		if "https://"+address != api.URL { // without Talos, the manager signs its own kubeconfig
+			return nil, errors.New("no route to host")
+		}
+		return new(net.Dialer).DialContext(ctx, network, address)
 	}
 	l.StartEngine(t, workflow.Options{})
 	account := client.NewAccount{Name: "cloud", Provider: client.HetznerCloud, Token: operationtest.CloudToken}
@@ -41,6 +46,9 @@ func newRealLab(t *testing.T, api *kubetest.Server) lab {
 		Secrets: managetest.OK(yaml.Marshal(&bundle))(t), CloudNetwork: "lan",
 		Cloud: fleet.CloudLinks{Network: fleet.CloudLink{ID: "4711"}},
 	}))
+	l.must(l.Manager.AddServer(ctx, "test", client.NewServer{Name: "control-plane-1", Address: "192.0.2.10"}))
+	l.Assign(t, "control-plane-1", l.ClusterRecord(t))
+	l.SetState(t, "control-plane-1", fleet.Ready)
 	l.must(nil, l.Store.MarkBootstrapped(ctx, l.ClusterRecord(t).ID, time.Now()))
 	return l
 }
@@ -131,18 +139,18 @@ func testHandOver(l lab) {
 
 	// This is how Helm upgrades. It would conflict with any other field manager.
 	l.applyAs("helm", configMap, `{apiVersion: v1, kind: ConfigMap, data: {removed-in: never},
-		metadata: {annotations: {meta.helm.sh/release-name: app}}}`)
+		metadata: {name: app-legacy, annotations: {meta.helm.sh/release-name: app}}}`)
 	l.wantRefusal("app", install, "managed by Helm release app")
 }
 
 func testExistingController(l lab) {
 	const account = "/api/v1/namespaces/kube-system/serviceaccounts/hcloud-cloud-controller-manager"
-	l.applyAs("kubectl", account, "{apiVersion: v1, kind: ServiceAccount}")
+	l.applyAs("kubectl", account, "{apiVersion: v1, kind: ServiceAccount, metadata: {name: "+path.Base(account)+"}}")
 	l.wantRefusal(hccm, install, "hcloud-cloud-controller-manager already exists")
 	l.wantAbsent(secretPath, hccmPath)
 	l.delete(account)
 
-	l.applyAs("kubectl", secretPath, "{apiVersion: v1, kind: Secret}")
+	l.applyAs("kubectl", secretPath, "{apiVersion: v1, kind: Secret, metadata: {name: hcloud}}")
 	l.wantRefusal(hccm, install, "Secret kube-system/hcloud already exists")
 	l.wantText(l.listed(hccm).State, client.AddonAvailable)
 	l.delete(secretPath)
@@ -151,9 +159,12 @@ func testExistingController(l lab) {
 func testSharedSecret(l lab) {
 	l.change(hccm, install)
 	l.change(csi, install)
-	l.wantText(l.get(hccmPath), `"HCLOUD_NETWORK","value":"4711"`, `_ROUTES_ENABLED","value":"false"`, "USE_PRIVATE_IP")
+	l.wantText(l.get(hccmPath), `"HCLOUD_NETWORK","value":"4711"`, `_ROUTES_ENABLED","value":"false"`)
+	if strings.Contains(l.get(hccmPath), "USE_PRIVATE_IP") {
+		l.t.Error("load balancers use private addresses, although a node is outside the network")
+	}
 	l.applyAs("kubectl", "/api/v1/namespaces/default/services/shop",
-		"{apiVersion: v1, kind: Service, spec: {type: LoadBalancer, ports: [{port: 80}]}}")
+		"{apiVersion: v1, kind: Service, metadata: {name: shop}, spec: {type: LoadBalancer, ports: [{port: 80}]}}")
 	l.wantText(l.change(hccm, remove).Notes, "stay billed", "default/shop")
 	l.wantText(l.get(secretPath), "token")
 	l.change(csi, remove)
