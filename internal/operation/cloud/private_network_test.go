@@ -166,6 +166,7 @@ func TestAServerIsRefusedUntilItCanReachTheNetwork(t *testing.T) {
 		l.must(nil, err)
 		l.must(l.Manager.Assign(ctx, "test", "db-1", client.AssignmentChange{PrivateIP: new("10.0.2.1")}))
 		wantRefused("db-1", "not a host address", "--private-ip 10.0.2.2")
+		l.Assign(t, "db-2", c)
 		l.WaitSuccess(t, l.Start(t, verb.Replace, "vm", `{"with": "db-2", "keepName": true, "yes": true}`).ID)
 		l.wantAddress("vm", "10.0.2.2")
 		l.wantPrivateTraffic()
