@@ -24,6 +24,11 @@ const (
 	FlannelPatch        = "flannel-interface"
 )
 
+// IsServerNetworkPatch reports whether the manager generates a patch of this name for each server in a Cloud network.
+func IsServerNetworkPatch(name string) bool {
+	return slices.Contains([]string{InterfacePatch, KubeletAddressPatch, EtcdAddressPatch, MetadataRoutePatch}, name)
+}
+
 // privateCard uses the v1alpha1 field in every version, because the MAC address of the public card is not known before the server's
 // first boot.
 const privateCard = `# As a document this would end DHCP on the public card, unless that has a DHCPv4Config too.
@@ -77,7 +82,7 @@ func configuresPrivateCard(c config.Provider) bool {
 	return slices.ContainsFunc(names, func(name string) bool { return secondaryNIC.MatchString(name) || secondaryCloudNIC.MatchString(name) })
 }
 
-// metadataRoute has a lower metric than the 1024 of routes from DHCP. Source: hcloud-k8s/terraform-hcloud-kubernetes#490.
+// metadataRoute has a lower metric than the 1024 of routes from DHCP.
 const metadataRoute = `# A Cloud network's DHCP sometimes announces a dead route to the metadata service.
 machine:
   network:

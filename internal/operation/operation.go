@@ -45,7 +45,8 @@ type Env struct {
 	Charts  *chart.Client
 	// Renderer makes machine configs. The whole program shares one.
 	Renderer *patches.Renderer
-	Key      ssh.Signer // SSH key for the rescue systems that we boot
+	Layers   *patches.Layers // shared with the manager, so that changes are saved one at a time
+	Key      ssh.Signer      // SSH key for the rescue systems that we boot
 	// Dial opens connections to servers. It is never nil in a Runner: New defaults it to the host's network, and then
 	// sets HostNetwork.
 	Dial        func(ctx context.Context, network, addr string) (net.Conn, error)
@@ -82,8 +83,6 @@ type Runner struct {
 	kubeconfigs  *configCache
 	talosconfigs *configCache // cached because each needs a newly issued certificate
 	closedPorts  closedPorts
-	layersOnce   sync.Once
-	layers       *patches.Layers // shared, so that parallel installs save one at a time
 
 	revisionChecks sync.Map     // the last revisionCheck, by account
 	rolesAppliedAt sync.Map     // by cluster

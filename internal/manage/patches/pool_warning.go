@@ -28,8 +28,7 @@ func (t *Trial) poolWarnings(ctx context.Context) ([]BrokenGroup, error) {
 
 // isUserPatch is false for disabled patches, and for those that the manager writes for each new Cloud server.
 func isUserPatch(p fleet.Patch) bool {
-	generated := []string{machineconfig.InterfacePatch, machineconfig.KubeletAddressPatch, machineconfig.MetadataRoutePatch}
-	return !p.Off && !slices.Contains(generated, p.Name)
+	return !p.Off && !machineconfig.IsServerNetworkPatch(p.Name)
 }
 
 func (t *Trial) successorWarning(pool fleet.WorkerGroup) error {

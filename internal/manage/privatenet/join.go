@@ -170,11 +170,6 @@ func (j Joiner) edit(ctx context.Context, actor string, scope fleet.Scope, owner
 
 // IsGenerated reports whether Join writes a patch for each server of c, so that a replacement must not inherit it.
 func IsGenerated(c fleet.Cluster, p fleet.Patch) bool {
-	switch p.Name {
-	case machineconfig.InterfacePatch, machineconfig.MetadataRoutePatch:
-		return c.CloudNetwork != ""
-	case machineconfig.KubeletAddressPatch, machineconfig.EtcdAddressPatch:
-		return c.CloudNetwork != "" && strings.Contains(p.Text, c.Cloud.Network.Range)
-	}
-	return false
+	pinsPublicAddress := strings.Contains(p.Text, "${public_ip}") // valid for any server
+	return c.CloudNetwork != "" && machineconfig.IsServerNetworkPatch(p.Name) && !pinsPublicAddress
 }

@@ -1,7 +1,6 @@
 package privatenet
 
 import (
-	"cmp"
 	"context"
 	"net/netip"
 	"slices"
@@ -119,7 +118,10 @@ func (j Joiner) planDedicatedServer(ctx context.Context, p *Plan, s fleet.Server
 	if p.VSwitch, err = j.Store.VSwitch(ctx, c.VSwitchID); err != nil {
 		return err
 	}
-	if err := cmp.Or(p.checkVSwitch(s), p.chooseSubnet(s, subnets)); err != nil {
+	if err := p.checkVSwitch(s); err != nil {
+		return err
+	}
+	if err := p.chooseSubnet(s, subnets); err != nil {
 		return err
 	}
 	return p.chooseAddress(s)

@@ -56,11 +56,12 @@ func New(o Options) (*Core, error) {
 	}
 	o.Env.Drivers = o.Drivers
 	o.Env.Renderer = patches.NewRenderer(o.Env.Store, o.Env.Factory, patches.DefaultCacheBytes)
+	o.Env.Layers = patches.New(o.Env.Renderer)
 	r := operation.New(o.Env)
 
 	c := &Core{Operations: r, Firewalls: firewalls.New(r)}
 	c.Manager = &manage.Manager{
-		Layers: patches.New(r.Renderer), Drivers: o.Drivers, Factory: r.Factory, Images: r.Images, Charts: r.Charts,
+		Layers: r.Layers, Drivers: o.Drivers, Factory: r.Factory, Images: r.Images, Charts: r.Charts,
 		Log: r.Log, Now: r.Now, ScratchDir: o.ScratchDir, QuickSecrets: o.QuickSecrets,
 	}
 	node.New(r, c.Firewalls)
