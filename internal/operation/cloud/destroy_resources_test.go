@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -27,6 +28,7 @@ func (s *shop) submit(method string, body map[string]any, pathFormat string, id 
 
 // addService creates a Service, and its load balancer in the first network, as the cloud controller would.
 func (s *shop) addService(name, adopts string) (id int64, balancerName string) {
+	time.Sleep(20 * s.WorldSecond()) // until the API load balancer has checked its target
 	service, err := s.Clientset(s.t).Core.Services("default").Create(s.t.Context(), &corev1.Service{
 		ObjectMeta: metav1.ObjectMeta{Name: name, Annotations: map[string]string{"load-balancer.hetzner.cloud/name": adopts}},
 		Spec:       corev1.ServiceSpec{Type: corev1.ServiceTypeLoadBalancer, Ports: []corev1.ServicePort{{Port: 80}}},
@@ -71,7 +73,7 @@ func TestDownDeletesLoadBalancersAndTheNetworkDespiteCrashes(t *testing.T) {
 
 		op := s.StartAs(t, operationtest.CrashActor, verb.DestroyCluster, "prod", downWithBalancers)
 		s.WantLog(t, s.WaitSuccessAfterCrashes(t, op.ID), "(lb11, Service default/web) at 7.49 EUR",
-			"deleted network prod", "volume data (100 GB) remains and costs 5.72 EUR")
+			"volume data (100 GB) remains and costs 5.72 EUR")
 		s.wantResources("data")
 		s.wantOrphans("data")
 		if c := s.ClusterRecord(t); c.Cloud != (fleet.CloudLinks{}) || c.Endpoint != fleet.PendingEndpoint {

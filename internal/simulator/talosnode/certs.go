@@ -7,6 +7,7 @@ import (
 	"errors"
 	"net"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/siderolabs/crypto/x509"
@@ -122,7 +123,28 @@ func (n *node) proxyClientTLS() (*tls.Config, error) {
 	return &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: n.machineCAs(), Certificates: []tls.Certificate{*pair.Certificate}}, nil
 }
 
+// kubeServerTLS reissues the certificate when the cluster's endpoint changes, as Talos does.
 func (n *node) kubeServerTLS() (*tls.Config, error) {
+	endpoint := func() string { return n.config().K8sClusterConfig().ClusterEndpoint().Hostname() }
+	var mu sync.Mutex
+	issuedFor := endpoint()
+	cert, err := n.issueKubeServerCert()
+	if err != nil {
+		return nil, err
+	}
+	current := func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+		mu.Lock()
+		defer mu.Unlock()
+		if host := endpoint(); host != issuedFor {
+			issuedFor = host
+			cert, err = n.issueKubeServerCert()
+		}
+		return cert, err
+	}
+	return &tls.Config{GetCertificate: current, ClientCAs: n.kubeCAs(), ClientAuth: tls.VerifyClientCertIfGiven}, nil
+}
+
+func (n *node) issueKubeServerCert() (*tls.Certificate, error) {
 	cfg := n.config()
 	ca := cfg.K8sAPIServerCAConfig().IssuingCA()
 	if ca == nil {
@@ -153,7 +175,7 @@ func (n *node) kubeServerTLS() (*tls.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &tls.Config{Certificates: []tls.Certificate{*pair.Certificate}, ClientCAs: n.kubeCAs(), ClientAuth: tls.VerifyClientCertIfGiven}, nil
+	return pair.Certificate, nil
 }
 
 func (n *node) kubeCAs() *stdx509.CertPool {
