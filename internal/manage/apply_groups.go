@@ -181,7 +181,8 @@ func (a *applier) groupChange(ctx context.Context, old fleet.WorkerGroup, doc fl
 // pruneGroup ends a group. It deletes no server: a file that was left out by mistake must not take workers away.
 func (a *applier) pruneGroup(ctx context.Context, id string) error {
 	g := a.before.groups[id]
-	p, err := a.m.planGroup(ctx, a.after.Records, a.before.Clusters[g.ClusterID], g, fleet.Account{}, client.WorkerGroupChange{End: true}, false)
+	end := client.WorkerGroupChange{End: true}
+	p, err := a.m.planGroup(ctx, a.after.Records, a.before.Clusters[g.ClusterID], g, fleet.Account{}, end, false)
 	if err == nil {
 		delete(a.after.groups, id)
 		a.addGroupPlan(p)

@@ -44,7 +44,8 @@ func (m *Manager) planPrice(ctx context.Context, p *groupPlan, account fleet.Acc
 		g.Agreed = each
 		p.sumPrices(catalog)
 	}
-	if changesFutureServers := isOtherOffer && g.Count > 0 && !g.Hold.Paused; p.toOrder()+len(p.rolled) > 0 || changesFutureServers {
+	changesFutureServers := isOtherOffer && g.Count > 0 && !g.Hold.Paused
+	if p.toOrder()+len(p.rolled) > 0 || changesFutureServers {
 		purchase, err := m.PoolPurchase(ctx, driver, p.cluster, *g)
 		p.purchase = &purchase
 		return err

@@ -214,7 +214,8 @@ func (p *groupPlan) describePendingChanges() (all []string) {
 	for _, u := range p.configs.Upgrades {
 		all = append(all, u.Text()+". To upgrade: "+u.Command().Command)
 	}
-	if slices.ContainsFunc(p.reassigned, func(c patches.ServerChange) bool { return c.After.KeptSchematicNote(p.cluster) != "" }) {
+	keepsExtensions := func(c patches.ServerChange) bool { return c.After.KeptSchematicNote(p.cluster) != "" }
+	if slices.ContainsFunc(p.reassigned, keepsExtensions) {
 		all = append(all, "Without a schematic, running nodes keep their extensions until they are replaced.")
 	}
 	for _, w := range p.configs.Warnings {

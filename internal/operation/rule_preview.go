@@ -35,11 +35,11 @@ func (r *Runner) PreviewRule(ctx context.Context, rule fleet.Rule) ([]fleet.Rule
 	nodes := r.listKubernetesNodes(ctx, servers)
 	var effects []fleet.RuleEffect
 	for _, s := range servers {
-		pool, _, err := r.Store.GroupOf(ctx, s)
+		pool, err := r.Store.PoolRule(ctx, s)
 		if err != nil {
 			return nil, err
 		}
-		if e, concerned := change.effectOn(s, pool.Rule(), nodes[s.Assignment.ClusterID]); concerned {
+		if e, concerned := change.effectOn(s, pool, nodes[s.Assignment.ClusterID]); concerned {
 			effects = append(effects, e)
 		}
 	}

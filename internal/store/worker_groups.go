@@ -70,8 +70,22 @@ func (s *Store) NodeRules(ctx context.Context, v fleet.Server) ([]fleet.Rule, er
 	if err != nil {
 		return nil, err
 	}
+	pool, err := s.PoolRule(ctx, v)
+	return append(rules, pool), err
+}
+
+// PoolRule returns the labels and taints of a server's node pool. It runs for every node in every reconciliation, so it
+// looks up the order only if a pool has any.
+func (s *Store) PoolRule(ctx context.Context, v fleet.Server) (fleet.Rule, error) {
+	if v.Provider != fleet.HetznerCloud {
+		return fleet.Rule{}, nil
+	}
+	pools, err := s.WorkerGroups(ctx, v.Assignment.ClusterID)
+	if !slices.ContainsFunc(pools, func(g fleet.WorkerGroup) bool { return len(g.Labels)+len(g.Taints) > 0 }) {
+		return fleet.Rule{}, err
+	}
 	g, _, err := s.GroupOf(ctx, v)
-	return append(rules, g.Rule()), err
+	return g.Rule(), err
 }
 
 // LockGroupRefs keeps a pool's config and schematic from being deleted. Call it before a pool starts or stops using

@@ -12,7 +12,8 @@ import (
 func (t *Trial) poolWarnings(ctx context.Context) ([]BrokenGroup, error) {
 	var warned serverErrors
 	for _, layer := range t.layers {
-		if layer.scope != fleet.ScopeServer || !slices.ContainsFunc(t.after.contents(layer.scope, layer.owner).Patches, isUserPatch) {
+		contents := t.after.contents(layer.scope, layer.owner)
+		if layer.scope != fleet.ScopeServer || !slices.ContainsFunc(contents.Patches, isUserPatch) {
 			continue
 		}
 		pool, _, err := t.owner.Store.GroupOf(ctx, layer.server)
@@ -34,8 +35,8 @@ func isUserPatch(p fleet.Patch) bool {
 func (t *Trial) successorWarning(pool fleet.WorkerGroup) error {
 	warning := fleet.Errorf(fleet.Invalid, "its successor in node pool %s will not get this server's patches", pool.Name)
 	if config, ok := t.after.Configs[pool.ConfigID]; ok {
-		return warning.WithHint("to patch all members, use the pool's config: layer config/%s", config.Name)
+		return warning.WithHint("put them in the pool's config, which is the layer config/%s", config.Name)
 	}
-	return warning.WithHint("to patch all members, put the patches in a config, and give it to the pool: %s",
+	return warning.WithHint("put them in a config, and give it to the pool: %s",
 		pool.Command("update", t.after.Clusters[pool.ClusterID].Name, "--config", fleet.NamePlaceholder))
 }
