@@ -74,6 +74,15 @@ func (a *Addon) Retry() {
 	}
 }
 
+// RetryCommand previews a failed change, and applies it again.
+func (a Addon) RetryCommand(cluster string) Remedy {
+	action := "addon upgrade"
+	if a.State == AddonRemoving {
+		action = "addon remove"
+	}
+	return Command(action, cluster, a.Name)
+}
+
 // MarkRemoved clears the secrets of an add-on whose objects are gone.
 func (a *Addon) MarkRemoved() { a.State, a.Values, a.Token, a.Objects = AddonRemoved, "", "", nil }
 

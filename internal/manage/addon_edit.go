@@ -100,6 +100,10 @@ func (e *AddonEdit) prepare(ctx context.Context, req AddonRequest) (plan client.
 	if plan, err = e.preview(ctx, &w); err != nil {
 		return plan, err
 	}
+	if !c.BootstrappedAt.IsZero() && w.addsCNI(plan) {
+		return plan, fleet.Errorf(fleet.Refused, "cluster %s is running, and replacing its CNI would disconnect all pods",
+			c.Name).WithHint("create a new cluster with --cni %s", w.Name)
+	}
 	isApplied := w.old.State == fleet.AddonInstalled && len(plan.Objects) == 0
 	if w.keepsRecord() && (isApplied || c.BootstrappedAt.IsZero()) {
 		return client.AddonPlan{ID: w.planID(nil), Addon: describeAddon(ctx, w.old), Unchanged: true}, nil
@@ -184,6 +188,13 @@ func (e *AddonEdit) Save(ctx context.Context, edit *store.Edit, actor, clusterID
 func (w addonWrite) keepsRecord() bool {
 	isOnTrack := w.old.State == fleet.AddonInstalled || w.old.State == fleet.AddonPending
 	return w.action == client.AddonUpgrade && isOnTrack && w.AddonSettings == w.old.AddonSettings
+}
+
+// addsCNI reports whether w installs a CNI, rather than taking over the one that a manager installed earlier.
+func (w addonWrite) addsCNI(plan client.AddonPlan) bool {
+	b, _ := addon.Lookup(w.Name)
+	creates := slices.ContainsFunc(plan.Objects, func(o client.AddonObject) bool { return o.Action == "create" })
+	return b.IsCNI && w.action == client.AddonInstall && creates
 }
 
 // planID omits the changed fields, because a chart may generate new ones each time.

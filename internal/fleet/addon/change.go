@@ -71,9 +71,6 @@ func checkAction(c fleet.Cluster, a fleet.Addon, change client.AddonChange) erro
 	case detach && len(a.Objects) == 0:
 		return fleet.Errorf(fleet.Refused, "add-on %s was never applied, so there is nothing to hand over", a.Name).
 			WithHint("remove it instead")
-	case install && b.IsCNI && isRunning && a.State != fleet.AddonDetached:
-		return fleet.Errorf(fleet.Refused, "cluster %s is running, and replacing its CNI would disconnect all pods", c.Name).
-			WithHint("create a new cluster with --cni %s", a.Name)
 	case remove && b.IsCNI && len(a.Objects) > 0:
 		return fleet.Errorf(fleet.Refused, "removing %s would disconnect all pods of cluster %s", a.Name, c.Name).
 			WithHint("detach it to manage it yourself")

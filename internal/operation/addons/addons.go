@@ -115,12 +115,8 @@ func firstFailure(c fleet.Cluster, all []fleet.Addon, attempted []string) error 
 		if a.Error == "" || !slices.Contains(attempted, a.Name) {
 			continue
 		}
-		command := fleet.Command("addon upgrade", c.Name, a.Name)
-		if a.State == fleet.AddonRemoving {
-			command = fleet.Command("addon remove", c.Name, a.Name)
-		}
 		return workflow.Permanent(fleet.Errorf(fleet.Refused, "add-on %s: %s", a.Name, a.Error).
-			WithHint("to see the details, or to apply it again: %s", command))
+			WithHint("to see the details, or to apply it again: %s", a.RetryCommand(c.Name)))
 	}
 	return nil
 }

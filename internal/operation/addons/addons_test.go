@@ -14,6 +14,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
+const noFlannel = "apiVersion: v1alpha1\nkind: KubeFlannelCNIConfig\n$patch: delete\n"
+
 func TestAFailureSurvivesCrashesAndIsRetriedOnlyOnRequest(t *testing.T) {
 	inCluster(t, func(t *testing.T, l lab) {
 		l.save(hccm, install)
@@ -55,7 +57,9 @@ func TestBadChangesAreRefusedBeforeTheyAreSaved(t *testing.T) {
 		l.wantRefusal("web", install, "not a built-in add-on")
 		l.wantRefusal("../web", hello(install, "1.0.0", ""), "not a DNS label")
 		l.wantRefusal("web", hello(install, "1.0.0", "replicas: many"), "replicas")
-		l.wantRefusal(client.AddonCilium, install, "create a new cluster")
+		l.wantRefusal(client.AddonCilium, install, "runs Flannel")
+		l.SetPatch(t, "cni", noFlannel)
+		l.wantRefusal(client.AddonCilium, install, "replacing its CNI")
 		outdated := hello(install, "1.0.0", "replicas: 2")
 		outdated.Plan = l.plan("web", hello(install, "1.0.0", "")).ID
 		l.wantRefusal("web", outdated, "has changed since you reviewed it")
@@ -98,7 +102,7 @@ func TestCiliumIsAppliedBeforeTheFirstNodeIsReady(t *testing.T) {
 		l := lab{Lab: operationtest.New(t), t: t}
 		l.StartEngine(t, workflow.Options{})
 		l.CreateCluster(t, nil, []string{"control-plane-1"})
-		l.SetPatch(t, "cni", "apiVersion: v1alpha1\nkind: KubeFlannelCNIConfig\n$patch: delete\n")
+		l.SetPatch(t, "cni", noFlannel)
 		l.change(client.AddonCilium, install)
 		l.InstallNodes(t, "control-plane-1")
 		if n := l.KubeNode(t, "control-plane-1"); !n.Ready {
@@ -108,6 +112,16 @@ func TestCiliumIsAppliedBeforeTheFirstNodeIsReady(t *testing.T) {
 			t.Errorf("the second plan is %+v", plan)
 		}
 		l.wantRefusal(client.AddonCilium, remove, "would disconnect all pods")
+
+		// A new manager that has adopted the cluster has no add-on records.
+		l.change(hccm, install)
+		for _, a := range managetest.OK(l.Store.Addons(t.Context(), l.ClusterRecord(t).ID))(t) {
+			a.MarkRemoved()
+			l.must(nil, l.Store.UpdateAddon(t.Context(), &a))
+			if plan := l.change(a.Name, install); len(plan.Objects) > 0 {
+				t.Errorf("taking %s over changes %v", a.Name, plan.Objects)
+			}
+		}
 
 		private := manage.AddonTarget{Cluster: l.ClusterRecord(t)}
 		private.Cluster.CloudNetwork = "lan"

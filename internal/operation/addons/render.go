@@ -33,7 +33,7 @@ func (p *Applier) render(
 ) (rendering, error) {
 	facts := addon.Facts{
 		Location: a.Location, NetworkID: c.Cloud.Network.ID,
-		TokenRevision: fmt.Sprintf("%.6x", sha256.Sum256([]byte(c.ID+a.Token))),
+		TokenRevision: fmt.Sprintf("%.6x", sha256.Sum256([]byte(a.Token))), // the same on every manager
 	}
 	if c.CloudNetwork != "" || c.VSwitchID != "" { // a vSwitch, which has the lower MTU, can join a network later
 		facts.MTU = cmp.Or(c.PrivateMTU, firewall.VSwitchMTU)
@@ -107,7 +107,7 @@ func (p *Applier) addClusterFacts(
 		}
 		if config.HasFlannel && a.Name == client.AddonCilium {
 			return fleet.Errorf(fleet.Refused, "cluster %s runs Flannel, so it cannot also run Cilium", c.Name).
-				WithHint("remove the add-on, or create a new cluster with --cni cilium")
+				WithHint("keep Flannel, or create a new cluster with --cni cilium")
 		}
 		f.SignedKubelets = f.SignedKubelets && config.SignedKubelet
 	}

@@ -57,14 +57,14 @@ func checkAddons(ctx context.Context, r *operation.Runner, c fleet.Cluster, repo
 }
 
 func failedAddonFault(cluster string, a fleet.Addon) fleet.Fault {
-	outcome, command := "applied", "addon upgrade"
+	outcome := "applied"
 	if a.State == fleet.AddonRemoving {
-		outcome, command = "removed", "addon remove"
+		outcome = "removed"
 	}
 	return fleet.Fault{
 		Check:  fleet.FaultAddon + " " + a.Name,
 		Reason: fmt.Sprintf("add-on %s could not be %s: %s", a.Name, outcome, a.Error),
-		Hint:   fleet.Advicef("fix the cause, then try again: %s", fleet.Command(command, cluster, a.Name)),
+		Hint:   fleet.Advicef("fix the cause, then try again: %s", a.RetryCommand(cluster)),
 	}
 }
 
