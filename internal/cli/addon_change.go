@@ -8,6 +8,8 @@ import (
 	"slices"
 
 	"github.com/spf13/cobra"
+	"helm.sh/helm/v4/pkg/chart/v2/loader"
+	"sigs.k8s.io/yaml"
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/cli/progress"
@@ -48,6 +50,9 @@ func (a *addonChange) allFlags() *cobra.Command {
 
 func (a *addonChange) run(ctx context.Context, c *client.Client, args []string) (err error) {
 	cluster, name := args[0], args[1]
+	if err := fleet.CheckName("add-on", name); err != nil { // without a name, the preview's URL is that of a change
+		return err
+	}
 	if a.change.Values, err = a.readValues(); err != nil {
 		return err
 	}
@@ -89,7 +94,7 @@ func (a *addonChange) readValues() (*string, error) {
 	if len(a.valuesFiles) == 0 {
 		return nil, &term.UsageError{Text: "--values: the file name is empty", Hint: "pass a file, or - for stdin"}
 	}
-	var merged chart.Release
+	var merged map[string]any
 	for _, path := range a.valuesFiles {
 		text, err := a.readFlagFile("values", path)
 		if err != nil {
@@ -101,17 +106,17 @@ func (a *addonChange) readValues() (*string, error) {
 		if _, err := fleetfile.Decode(path, []byte(text)); err != nil {
 			return nil, err
 		}
-		if merged.Values = text; len(merged.Defaults) > 0 {
-			merged.Values, err = merged.HelmValues()
-		}
-		if err == nil {
-			merged.Defaults, err = chart.ParseValues(merged.Values)
-		}
+		values, err := chart.ParseValues(text)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", path, err)
 		}
+		if len(a.valuesFiles) == 1 {
+			return &text, nil
+		}
+		merged = loader.MergeMaps(merged, values)
 	}
-	return &merged.Values, nil
+	text, err := yaml.Marshal(merged)
+	return new(string(text)), err
 }
 
 func (a *addonChange) confirm(ctx context.Context, cluster string, plan client.AddonPlan) error {
