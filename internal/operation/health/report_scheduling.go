@@ -21,9 +21,9 @@ func (r ClusterReport) uninitializedFaults() (all []fleet.Fault) {
 		if n.Ready && n.isUninitialized {
 			all = append(all, fleet.Fault{
 				ServerID: n.ServerID, Node: n.Name, Check: fleet.FaultTaint, Urgent: isUrgent,
-				Reason: "no cloud controller has removed its taint " + fleet.UninitializedTaint,
-				Hint: fleet.Advicef("install one, or check its token and Cloud network: %s",
-					fleet.ExternalCommand("kubectl get pods -n kube-system")),
+				Reason: "no cloud controller has removed its taint " + fleet.UninitializedTaint +
+					" (if one is installed, check its token and Cloud network)",
+				Hint: fleet.Advicef("install one, or check its pod: %s", fleet.ExternalCommand("kubectl get pods -n kube-system")),
 			})
 		}
 	}

@@ -30,7 +30,8 @@ func TestOnlyHetznerServersInClustersWithItsAddonsGetProviderIDs(t *testing.T) {
 		l.StartEngine(t, workflow.Options{})
 		c := l.CreateCluster(t, nil, []string{"control-plane-1"})
 		dedicated, foreign := l.Sim.AddDedicated(operationtest.RobotUser, "auction"), l.Sim.AddCloud("elsewhere", "foreign")
-		managetest.OK(l.Manager.AddServer(t.Context(), "test", client.NewServer{Name: "foreign", Address: foreign.IPv4.String()}))(t)
+		byAddress := client.NewServer{Name: "foreign", Address: foreign.IPv4.String()}
+		managetest.OK(l.Manager.AddServer(t.Context(), "test", byAddress))(t)
 		if err := l.Reconciler.SyncAll(t.Context()); err != nil {
 			t.Fatal(err)
 		}

@@ -116,7 +116,9 @@ func (o *Operations) restoreTraffic(ctx context.Context, run *workflow.Run) {
 }
 
 // tryKubernetes is like withKubernetes, but gives up quickly if the API is unreachable.
-func (o *Operations) tryKubernetes(ctx context.Context, clusterID string, do func(context.Context, *kube.Cluster) error) error {
+func (o *Operations) tryKubernetes(
+	ctx context.Context, clusterID string, do func(context.Context, *kube.Cluster) error,
+) error {
 	return talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
 		k, err := o.Kubernetes(ctx, clusterID)
 		if err != nil {

@@ -91,8 +91,7 @@ func (c *cluster) cloudClaimsOf(p *corev1.Pod) (all []*corev1.PersistentVolumeCl
 }
 
 func (c *cluster) cloudClassOf(claim *corev1.PersistentVolumeClaim) *storagev1.StorageClass {
-	classes := findResource(storagev1.SchemeGroupVersion, "storageclasses")
-	for _, class := range listTyped[*storagev1.StorageClass](c, classes, "") {
+	for _, class := range listTyped[*storagev1.StorageClass](c, storageClasses, "") {
 		isChosen := class.Annotations["storageclass.kubernetes.io/is-default-class"] == "true"
 		if name := claim.Spec.StorageClassName; name != nil {
 			isChosen = *name == class.Name
@@ -145,7 +144,9 @@ func (c *cluster) provisionVolume(client *cloudClient, claim *corev1.PersistentV
 		Spec: corev1.PersistentVolumeSpec{
 			Capacity: capacity, AccessModes: claim.Spec.AccessModes, StorageClassName: class.Name,
 			NodeAffinity: affinityTo(location),
-			ClaimRef:     &corev1.ObjectReference{Kind: claims.kind, Namespace: claim.Namespace, Name: claim.Name, UID: claim.UID},
+			ClaimRef: &corev1.ObjectReference{
+				Kind: claims.kind, Namespace: claim.Namespace, Name: claim.Name, UID: claim.UID,
+			},
 			PersistentVolumeSource: corev1.PersistentVolumeSource{CSI: &corev1.CSIPersistentVolumeSource{
 				Driver: csiDriverName, VolumeHandle: strconv.FormatInt(created.Volume.ID, 10),
 			}},
