@@ -64,7 +64,8 @@ func (p *program) newVerbCommand(v verb.Verb) *cobra.Command {
 	example = "  talos-manager " + path + " " + example
 	cmd := &cobra.Command{
 		Use: lastWord(path) + " " + strings.Join(arguments, " "), Short: v.Short, Long: about,
-		Args: expectArgs(arguments...), ValidArgsFunction: p.completeArgs(names, true),
+		Hidden: v.HiddenCommand,
+		Args:   expectArgs(arguments...), ValidArgsFunction: p.completeArgs(names, true),
 		Example: example + " --wait\n" + example + " --dry-run",
 	}
 	if v.Alias != "" {

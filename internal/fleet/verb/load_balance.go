@@ -5,7 +5,7 @@ import "time"
 // LoadBalance creates an API load balancer for a running cluster, and then starts Endpoint.
 var LoadBalance = Verb{
 	Kind: "cluster.load-balance", Title: "Add API load balancer", ProgressTitle: "Adding a load balancer",
-	Noun: "load balancer setup", Part: "endpoint",
+	Noun: "load balancer setup", Part: "endpoint", HiddenCommand: true,
 	Short:   "Create an API load balancer and make it the endpoint",
 	Options: LoadBalanceOptions{},
 	Does: []string{

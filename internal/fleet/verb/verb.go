@@ -76,6 +76,8 @@ type Verb struct {
 	Part              string // the affected part of the target, e.g. "etcd"
 	TrialOnly         bool   // offered only during a config trial, by its own buttons
 
+	// HiddenCommand omits the command from help, because a flag of another command starts the operation.
+	HiddenCommand bool
 	// NowSubcommand appends "now" to a command that has siblings: "cluster backup now".
 	NowSubcommand bool
 	// TargetFlag marks operations on servers and on clusters that share a command, which names the target with --server or

@@ -15,7 +15,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/remote/kube"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
-	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -40,9 +39,7 @@ func (o *Operations) readKubernetesOnce(
 	if planes, err := o.Store.ControlPlanes(ctx, c, fleet.NodeStates...); len(planes) == 0 {
 		return err
 	}
-	return talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
-		return o.withKubernetes(ctx, c.ID, func(k *kube.Cluster) error { return read(ctx, k) })
-	})
+	return o.tryKubernetes(ctx, c.ID, read)
 }
 
 // findResources adds to d what is deleted besides servers, and what stays.
