@@ -113,11 +113,11 @@ func TestAddonsAreReadyWithoutCloudWorkers(t *testing.T) {
 func TestACrashingCSIPodIsAFaultThatBlocksNoReboot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newAddonHealthLab(t, "control-plane-1", "worker-1")
-		l.Sim.Kubernetes.SetCrashing("prod", "worker-1", "hcloud-csi-driver", true)
+		l.Sim.Kubernetes.SetCrashing("worker-1", "hcloud-csi-driver", true)
 		l.pass(7 * time.Minute)
 		l.wantCause("hcloud-csi is failing: pod hcloud-csi-node-", "node worker-1", "route to the metadata", "kubectl logs")
 		l.WaitSuccess(t, l.Start(t, verb.Reboot, "worker-1", "{}").ID)
-		l.Sim.Kubernetes.SetCrashing("prod", "worker-1", "hcloud-csi-driver", false)
+		l.Sim.Kubernetes.SetCrashing("worker-1", "hcloud-csi-driver", false)
 		l.wantReady()
 
 		l.Machine(t, "worker-1").CutPower()

@@ -5,11 +5,14 @@ import corev1 "k8s.io/api/core/v1"
 type containerOnNode struct{ node, name string }
 
 // SetCrashing makes the containers with the given name on a node exit at every start, or run again.
-func (k *Kubernetes) SetCrashing(clusterName, node, container string, crashing bool) {
-	c := k.getOrCreateCluster(clusterName)
-	c.crashing.Store(containerOnNode{node, container}, crashing)
-	if kl := c.findKubelet(node); kl != nil {
-		kl.wake()
+func (k *Kubernetes) SetCrashing(node, container string, crashing bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, c := range k.clusters {
+		c.crashing.Store(containerOnNode{node, container}, crashing)
+		if kl := c.findKubelet(node); kl != nil {
+			kl.wake()
+		}
 	}
 }
 
