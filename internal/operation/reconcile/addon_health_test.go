@@ -116,7 +116,7 @@ func TestACrashingCSIPodIsAFaultThatBlocksNoReboot(t *testing.T) {
 		l.Sim.Kubernetes.SetCrashing("worker-1", "hcloud-csi-driver", true)
 		l.pass(7 * time.Minute)
 		l.wantCause("hcloud-csi is failing: pod hcloud-csi-node-", "node worker-1", "route to the metadata", "kubectl logs")
-		l.WaitSuccess(t, l.Start(t, verb.Reboot, "worker-1", "{}").ID)
+		l.WaitSuccess(t, l.Start(t, verb.Reboot, "worker-1", `{"yes": true}`).ID)
 		l.Sim.Kubernetes.SetCrashing("worker-1", "hcloud-csi-driver", false)
 		l.wantReady()
 
