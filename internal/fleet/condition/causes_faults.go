@@ -81,7 +81,7 @@ func (d *diagnosis) describeFaults(faults []fleet.Fault) Cause {
 		c.Meaning = "Talos keeps retrying, and may not create the objects that follow. Fix or remove the patch, then apply."
 		c.Remedies = d.remediesOfHint(first)
 	case hasCheck(fleet.FaultAddon)(first):
-		c.Kind, c.Code, c.Impact = KindAddon, Degraded, "has a failing add-on"
+		c.Kind, c.Code, c.Impact = KindAddon, Degraded, "is degraded"
 		c.Fact, c.Remedies = describeFault(first), d.remediesOfHint(first)
 	case first.Check == fleet.FaultCordon:
 		d.describeCordons(&c, faults, nodes)
