@@ -28,9 +28,8 @@ func (s *netState) flannelAddress(args []string) netip.Addr {
 		name, value, _ := strings.Cut(arg, "=")
 		host, _ := netip.ParseAddr(value)
 		for _, v := range s.sideLinks {
-			hasRoute := slices.ContainsFunc(v.routes, func(r linkRoute) bool { return r.to.Contains(host) })
 			for _, p := range v.addresses {
-				if name == "--iface" && value == v.link.Name || name == "--iface-can-reach" && (p.Contains(host) || hasRoute) {
+				if name == "--iface" && value == v.link.Name || name == "--iface-can-reach" && (p.Contains(host) || s.isOnLinkTo(p, host)) {
 					return p.Addr()
 				}
 			}

@@ -130,13 +130,21 @@ func (s *netState) sourceFor(other *netState, target netip.Addr) (source netip.A
 		routed := a.Is4() != target.Is4() && s.hasDefaultRoute(a) && other.hasDefaultRoute(target) || s.canRouteTo(target) && other.canRouteTo(a)
 		switch {
 		case !routed || a.IsPrivate() != target.IsPrivate():
-		case p.Contains(target):
+		case p.Contains(target) || s.isOnLinkTo(p, target):
 			return a, true
 		case !ok || source.Is4() != target.Is4() && a.Is4() == target.Is4():
 			source, ok = a, true
 		}
 	}
 	return source, ok
+}
+
+// isOnLinkTo reports whether an address belongs to a side link that has a route to target.
+func (s *netState) isOnLinkTo(address netip.Prefix, target netip.Addr) bool {
+	return slices.ContainsFunc(s.sideLinks, func(l sideLink) bool {
+		hasRoute := slices.ContainsFunc(l.routes, func(r linkRoute) bool { return r.to.Contains(target) })
+		return hasRoute && slices.Contains(l.addresses, address)
+	})
 }
 
 // tunnelEndpoint returns the address at which n has a WireGuard tunnel to another node, or an invalid one. Either side can
