@@ -37,12 +37,15 @@ func (c *cluster) createDefaultObjects(conf world.APIServer) {
 		ObjectMeta: metav1.ObjectMeta{Namespace: metav1.NamespaceSystem, Name: "bootstrap-token-" + rand.String(6)},
 		Type:       corev1.SecretTypeBootstrapToken,
 	})
-	inventory := map[string]string{"kube-system_kube-proxy_apps_DaemonSet": "", "kube-system_coredns_apps_Deployment": ""}
+	inventory := map[string]string{"kube-system_coredns_apps_Deployment": ""}
 	if !conf.Flannel.Disabled {
 		c.createFlannel(conf.Flannel)
 		inventory["kube-system_kube-flannel_apps_DaemonSet"] = ""
 	}
-	c.create(daemonsets, newSystemDaemonSet("kube-proxy", "registry.k8s.io/kube-proxy:"+conf.Version))
+	if !conf.NoKubeProxy {
+		c.create(daemonsets, newSystemDaemonSet("kube-proxy", "registry.k8s.io/kube-proxy:"+conf.Version))
+		inventory["kube-system_kube-proxy_apps_DaemonSet"] = ""
+	}
 	c.create(deployments, newCoreDNSDeployment())
 	c.create(configmaps, &corev1.ConfigMap{
 		ObjectMeta: metav1.ObjectMeta{Namespace: metav1.NamespaceSystem, Name: inventoryName},

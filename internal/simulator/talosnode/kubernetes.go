@@ -287,9 +287,11 @@ func (k *kubeRuntime) runAPIServer(ctx context.Context) {
 		cancel()
 	})
 	n.spawn(func() { k.applyManifests(ctx, e.kubeStateKey) })
+	proxy := n.config().K8sProxyConfig()
 	n.env.Kubernetes.ServeAPI(ctx, e.kubeStateKey, l, world.APIServer{
 		Node: k.nodeName(), Version: k.apiServerVersion(), TLS: conf, RootCAs: n.kubeRootCA(), AcceptedCAs: n.kubeCAsPEM(), IssuerCA: n.config().K8sAPIServerCAConfig().IssuingCA().Crt,
 		HasQuorum: func() bool { return n.env.Clusters.canWriteThrough(e, m) }, Flannel: flannelSpec(n.config()),
+		NoKubeProxy: proxy == nil || !proxy.Enabled(),
 	})
 	l.Close()
 }

@@ -41,6 +41,7 @@ type APIServer struct {
 	AcceptedCAs []byte      // PEM CAs of the kubelets it accepts
 	HasQuorum   func() bool // whether the cluster's etcd accepts writes
 	Flannel     Flannel     // created with the cluster
+	NoKubeProxy bool
 }
 
 // Flannel is the CNI that Talos installs. The zero value is its default.
