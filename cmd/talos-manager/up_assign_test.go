@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -36,11 +37,16 @@ func TestUpAssignsServersOnAnOlderManager(t *testing.T) {
 	routes := http.NewServeMux()
 	routes.Handle("/", &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(manager) }})
 	routes.Handle("/api/v1/servers/assign", http.NotFoundHandler())
+	routes.HandleFunc("/api/v1/version", func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		fmt.Fprint(w, `{"version": "0.3.0"}`)
+	})
 	older := httptest.NewServer(routes)
 	t.Cleanup(older.Close)
 
 	u.expect("token=$(talos-manager token create older -o jsonpath=.token)", 0)
 	up := "talos-manager up prod --yes --token $token --url " + older.URL
+	u.expect(up+" --servers all --cni cilium", 6, "too old for these flags")
 	u.expect(up+" --servers all", 0, "New cluster prod, at https://", "is named db.")
 	u.expectReadyNodes("db", "db-hel-example-com")
 

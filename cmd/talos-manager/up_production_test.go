@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet/addon"
 	"github.com/talos-manager/talos-manager/internal/simulator/chartrepo"
 )
 
@@ -41,7 +43,7 @@ func TestUpChecksItsSetupBeforeItStoresOrBuysAnything(t *testing.T) {
 
 	u.expect("mkdir tmp && TMPDIR=$PWD/tmp HCLOUD_TOKEN="+u.lab.token+" "+production+" --dry-run </dev/null", 0,
 		"load balancer prod", "workloads run on the control planes", "Dry run")
-	u.expect("rmdir tmp && test ! -e .local", 0)
+	u.expect("test ! -e tmp/* && test ! -e .local", 0)
 
 	u.reply("API token", strings.Repeat("x", 64), "API token", u.lab.token,
 		"Use the production setup?", "", "Store the Hetzner API token", "n", "Create 3 servers and a load balancer", "n")
@@ -54,8 +56,9 @@ func TestUpChecksItsSetupBeforeItStoresOrBuysAnything(t *testing.T) {
 	u.expect(production+" --count 2 --create-network=false --dry-run", 0, "not highly available", "--port nodeports")
 	u.expect(up+" --yes --dry-run", 0, "This adds 107.97 EUR net", "add --schedule-on-control-planes.")
 	u.expect("talos-manager up prod --servers all --production", 2, "only with new Cloud servers")
+	u.expect(": >empty.yaml; "+production+" --patch @empty.yaml", 2, "empty.yaml is empty")
 	u.lab.sim.Charts.SetFault(chartrepo.Unavailable)
-	u.expect(production, 8, "hccm")
+	u.expect(production, 8, "repository is unreachable")
 
 	u.expect("talos-manager cluster list", 0, "no clusters")
 	u.expectOrdered(0)
@@ -88,4 +91,22 @@ func TestUpWithCiliumAndNoWorkerSaysThatLoadBalancersHaveNoTargets(t *testing.T)
 		t.Errorf("up still warns:\n%s", out)
 	}
 	u.expectInstalls(3)
+}
+
+func TestUpReportsAFailedAddonAndRetriesIt(t *testing.T) {
+	t.Parallel()
+	u := startNewUser(t)
+	builtin, _ := addon.Lookup(client.AddonMetricsServer)
+	u.lab.sim.Charts.Add(builtin.Source.Chart, builtin.Source.Version, map[string]string{
+		"templates/settings.yaml": "{apiVersion: v1, kind: ConfigMap, metadata: {name: settings, namespace: later}}",
+	})
+	u.expect("export HCLOUD_TOKEN="+u.lab.token, 0)
+	const up = "talos-manager up prod --type cx23 --location fsn1 --count 1 --production --cni cilium --share-token --yes"
+
+	u.expect(up, 1, "is not healthy", "metrics-server", "ConfigMap later/settings")
+	u.expect("kubectl create namespace later", 0)
+	if out := u.expect(up, 0, "Retrying add-on metrics-server", "add-ons are ready"); strings.Contains(out, "Warning") {
+		t.Errorf("the control plane does not run workloads:\n%s", out)
+	}
+	u.expectOrdered(1)
 }

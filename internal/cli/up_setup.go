@@ -2,6 +2,7 @@ package cli
 
 import (
 	"path/filepath"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -41,6 +42,9 @@ func (p *program) readSetupFlags(cmd *cobra.Command, s *up.SetupFlags, patches [
 	read, err := p.readPatches("patch", patches)
 	taken := map[string]bool{}
 	for _, patch := range read {
+		if strings.TrimSpace(patch.Text) == "" {
+			return &term.UsageError{Text: "up: patch " + patch.Name + " is empty", Hint: "check its contents, or omit it"}
+		}
 		name := fleet.FreeNodeName(taken, filepath.Base(patch.Name))
 		taken[name] = true
 		s.Patches = append(s.Patches, client.Patch{Name: name, Text: patch.Text})

@@ -32,7 +32,7 @@ var uncopiedFields = map[typePair]string{
 	{"client.Credentials", "client.NewAccount"}:     "",
 	{"client.Credentials", "fleet.Account"}:         "",
 	{"client.NewAccount", "fleet.Account"}:          "",
-	{"client.NewCluster", "fleet.Cluster"}:          "Config Firewall Schematic Secrets VSwitch",
+	{"client.NewCluster", "fleet.Cluster"}:          "Config Firewall Schematic Secrets Setup VSwitch",
 	{"client.NewGate", "fleet.Gate"}:                "For Within",
 	{"client.NewNotifier", "client.NotifierUpdate"}: "Kind",
 	{"client.NewNotifier", "fleet.Notifier"}:        "Quiet",

@@ -27,6 +27,7 @@ func (u *upRun) printDryRun(ctx context.Context, w upWork) (err error) {
 		text += "\n\n" + term.WrapText(warning+" This needs --share-token, or your consent at a prompt.", term.MaxTextWidth)
 	}
 
+	u.temporary.remove() // now, because a closed pipe would end this process without its deferred calls
 	defer u.Notef("\nDry run: nothing was ordered or changed.")
 	result := dryRunResult{Cluster: u.cluster.Name, Install: namesOf(w.toInstall()), Quote: w.quote}
 	return u.Print(result, func(t *term.Table) { fmt.Fprintln(t, term.StripControlChars(text)) })
@@ -62,4 +63,5 @@ func (m *temporaryManager) remove() {
 	if m.dir != "" {
 		_ = os.RemoveAll(m.dir)
 	}
+	*m = temporaryManager{}
 }

@@ -175,7 +175,7 @@ func (u *upRun) confirmToken(ctx context.Context, warning string) error {
 	if u.flags.Yes && !u.flags.Setup.ShareToken { // a script must not wait at a prompt
 		u.NoteWrapped(warning)
 		return fleet.Errorf(fleet.Refused, "up: --yes does not allow storing the Hetzner API token in the cluster").
-			WithHint("add --share-token, or leave out the add-ons that need it: --addons metrics-server")
+			WithHint("add --share-token, or use --addons without hccm and hcloud-csi")
 	}
 	err := u.ConfirmTokenSharing(ctx, warning, u.flags.Setup.ShareToken)
 	u.askedForToken, u.flags.Setup.ShareToken = true, err == nil

@@ -74,17 +74,19 @@ func (u *upRun) roleWarnings(w upWork) (warnings []string) {
 		warnings = append(warnings, "Warning: with two control planes, losing either one stops the cluster. Use one or three.")
 	case planes == 1 && s.Production:
 		warnings = append(warnings, "Warning: with one control plane, the cluster is not highly available. That needs three.")
+	case planes >= 3 && w.quote.NewCluster && !s.CreateLoadBalancer:
+		warnings = append(warnings, "To start with an API load balancer, add --create-load-balancer to this command.")
 	}
 	if w.countRole(client.Worker) > 0 || s.ScheduleOnControlPlanes {
 		return warnings
 	}
 
 	text := "Warning: the cluster has no worker, and by default control planes do not run your pods"
+	if u.cluster.ID != "" { // its patches may allow that already
+		return append(warnings, text+". The recipe control-plane-workloads changes that.")
+	}
 	if slices.Contains(s.Addons, client.AddonCloudController) {
 		text += ", so load balancers have no targets"
 	}
-	if u.cluster.ID == "" {
-		return append(warnings, text+". To change that, add --schedule-on-control-planes.")
-	}
-	return append(warnings, text+". The recipe control-plane-workloads changes that.")
+	return append(warnings, text+". To change that, add --schedule-on-control-planes.")
 }

@@ -82,7 +82,13 @@ func (u *upRun) checkFlags() (err error) {
 	if u.answers, err = parseInstallAnswers(u.flags.Answers); err != nil {
 		return err
 	}
-	if err := cmp.Or(u.checkCloudFlags(), u.resolveSetup(), term.ValidateMaxMonthly("up", u.flags.MaxMonthly)); err != nil {
+	if err := u.checkCloudFlags(); err != nil {
+		return err
+	}
+	if err := u.resolveSetup(); err != nil {
+		return err
+	}
+	if err := term.ValidateMaxMonthly("up", u.flags.MaxMonthly); err != nil {
 		return err
 	}
 	if err := fleet.CheckName("cluster", cmp.Or(u.cluster.Name, defaultClusterName)); err != nil {
