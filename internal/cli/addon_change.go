@@ -1,17 +1,21 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"helm.sh/helm/v4/pkg/chart/v2/loader"
 	"sigs.k8s.io/yaml"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/wait"
 	"github.com/talos-manager/talos-manager/internal/cli/progress"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -43,7 +47,8 @@ func (a *addonChange) allFlags() *cobra.Command {
 	f.BoolVar(&a.tokenStdin, "token-stdin", false, "read a separate Hetzner API token for the cluster from stdin")
 	f.BoolVarP(&a.confirmed, "yes", "y", false, "skip the confirmation prompt")
 	f.BoolVar(&a.dryRun, "dry-run", false, "only show the changes")
-	a.wait.addFlags(cmd)
+	f.BoolVar(&a.wait.wait, "wait", false, "wait until the change is applied, and the add-on's pods are ready")
+	f.DurationVar(&a.wait.timeout, "timeout", 0, "with --wait: exit with 8 after this time; default: 5m")
 	must(cmd.MarkFlagFilename("values", "yaml", "yml", "json"))
 	return cmd
 }
@@ -71,19 +76,25 @@ func (a *addonChange) run(ctx context.Context, c *client.Client, args []string) 
 		diffOut = a.Out
 	}
 	writeAddonPlan(diffOut, plan)
-	if a.dryRun || plan.Unchanged {
+	if a.dryRun {
 		a.noteTokenWarning(plan.TokenWarning)
 		return a.showResult(plan)
 	}
 
-	if err := a.confirm(ctx, cluster, plan); err != nil {
-		return err
+	if !plan.Unchanged {
+		if err := a.confirm(ctx, cluster, plan); err != nil {
+			return err
+		}
+		a.change.Plan, a.change.ShareToken = plan.ID, plan.TokenWarning != ""
+		if plan, err = c.ChangeAddon(ctx, cluster, name, a.change); err != nil {
+			return err
+		}
 	}
-	a.change.Plan, a.change.ShareToken = plan.ID, plan.TokenWarning != ""
-	if plan, err = c.ChangeAddon(ctx, cluster, name, a.change); err != nil {
-		return err
+	a.wait.since, a.wait.timeout = time.Now(), cmp.Or(a.wait.timeout, addonReadyTimeout)
+	if err = a.follow(ctx, c, cluster, plan); err == nil && a.wait.wait {
+		err = a.awaitReady(ctx, c, cluster, &plan.Addon)
 	}
-	return errors.Join(a.follow(ctx, c, cluster, plan), a.showResult(plan))
+	return errors.Join(err, a.showResult(plan))
 }
 
 // readValues merges the values files as Helm does. A single file keeps its comments.
@@ -132,11 +143,9 @@ func (a *addonChange) confirm(ctx context.Context, cluster string, plan client.A
 
 // follow says what happens after the save. With --wait, it updates the plan's operation until that has ended.
 func (a *addonChange) follow(ctx context.Context, c *client.Client, cluster string, plan client.AddonPlan) error {
-	name, list := plan.Addon.Name, fleet.Command("addon list", cluster)
-	isDue := plan.Addon.State == client.AddonPending || plan.Addon.State == client.AddonRemoving
 	switch {
 	case a.change.Action == client.AddonDetach:
-		a.Notef("add-on %s detached", name)
+		a.Notef("add-on %s detached", plan.Addon.Name)
 	case plan.Operation != nil:
 		dialog := *a.program
 		if a.Output != "table" { // the result is the plan
@@ -146,13 +155,46 @@ func (a *addonChange) follow(ctx context.Context, c *client.Client, cluster stri
 		err := dialog.awaitAndShow(ctx, c, ops, a.wait)
 		*plan.Operation = ops[0].Operation
 		return err
-	case isDue && a.wait.wait:
-		return fleet.Errorf(fleet.Unavailable, "the change to %s is saved, but cannot be applied yet", name).
-			WithHint("the manager applies it when the cluster is ready: %s", list)
-	default:
-		a.Notef("saved; check its state: %s", list)
+	case !plan.Unchanged:
+		a.Notef("saved; check its state: %s", fleet.Command("addon list", cluster))
 	}
 	return nil
+}
+
+// addonReadyTimeout is Helm's default.
+const addonReadyTimeout = 5 * time.Minute
+
+// awaitReady updates an add-on until its workloads are ready, or it is removed.
+func (a *addonChange) awaitReady(ctx context.Context, c *client.Client, cluster string, current *client.Addon) error {
+	name, want := current.Name, client.AddonInstalled
+	if a.change.Action == client.AddonRemove {
+		want = client.AddonAvailable
+	}
+	for shown := ""; ; {
+		l, err := c.Addons(ctx, cluster)
+		if err != nil {
+			return err
+		}
+		*current = client.Addon{Name: name, State: client.AddonAvailable}
+		if i := slices.IndexFunc(l.Items, func(a client.Addon) bool { return a.Name == name }); i >= 0 {
+			*current = l.Items[i]
+		}
+
+		timedOut := time.Since(a.wait.since) > a.wait.timeout
+		switch cause := cmp.Or(strings.Join(current.Problems, "; "), "it is "+current.State); {
+		case current.State == want && len(current.Problems) == 0:
+			return nil
+		case current.State == client.AddonFailed, timedOut:
+			return fleet.Errorf(fleet.Unavailable, "add-on %s is not ready: %s", name, cause).
+				WithHint("the change stays saved; watch it: %s", fleet.Command("addon list", cluster))
+		case cause != shown:
+			shown = cause
+			a.Notef("waiting for %s: %s", name, term.StripControlChars(cause))
+		}
+		if !wait.Sleep(ctx, time.Second) {
+			return context.Cause(ctx)
+		}
+	}
 }
 
 // showResult prints the plan for -o json and -o yaml. As text, only a detach has a result: its values.
