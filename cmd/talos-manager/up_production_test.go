@@ -33,6 +33,11 @@ func testProductionExample(t *testing.T) {
 
 	u.expect("talos-manager up prod --type cpx32 --location fsn1 --count 5 --production --yes", 0, "is healthy: 5 nodes")
 	u.expectOrdered(5)
+
+	u.lab.sim.AddDedicated(u.lab.login.User, "outside")
+	u.expect("unset HCLOUD_TOKEN; echo "+u.lab.login.Password+
+		" | talos-manager account add --name robot --password-stdin --user '"+u.lab.login.User+"'", 0)
+	u.expect("talos-manager up prod --servers outside --dry-run", 6, "vSwitch")
 }
 
 func TestUpChecksItsSetupBeforeItStoresOrBuysAnything(t *testing.T) {

@@ -55,6 +55,19 @@ func (u *upRun) checkReachNetwork(ctx context.Context, w upWork) error {
 	return nil
 }
 
+// checkAssignable gets the refusals of assign before the prompt, unless previewEndpoint has done that.
+func (u *upRun) checkAssignable(ctx context.Context, w upWork) error {
+	if w.setsEndpoint || len(w.added) == 0 {
+		return nil
+	}
+	req := u.assignRequest(w)
+	req.DryRun = true
+	if _, err := u.client.AssignServers(ctx, req); !clierr.IsMissingRoute(err) {
+		return err
+	}
+	return nil
+}
+
 // assign adds the chosen servers to the cluster, which it creates if necessary.
 func (u *upRun) assign(ctx context.Context, w upWork) error {
 	req := u.assignRequest(w)

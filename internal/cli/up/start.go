@@ -76,6 +76,9 @@ func (u *upRun) checkWork(ctx context.Context, w *upWork) error {
 	if err := u.checkControlPlanes(ctx, w); err != nil {
 		return err
 	}
+	if err := u.checkAssignable(ctx, *w); err != nil {
+		return err
+	}
 	if err := u.checkNoSecondControlPlane(*w); err != nil {
 		return err
 	}
