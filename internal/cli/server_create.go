@@ -69,7 +69,7 @@ func (f *createCommand) run(ctx context.Context, c *client.Client, _ []string) e
 		if err := f.show(q, func(t *term.Table) { writeServersQuote(t, q) }); err != nil {
 			return err
 		}
-		return term.CheckMaxMonthly(fleet.Price(q.Monthly), f.maxMonthly)
+		return fleet.CheckMaxMonthly(fleet.Price(q.Monthly), f.maxMonthly)
 	}
 
 	if err := f.confirm(ctx, q); err != nil {
@@ -108,7 +108,7 @@ func (f *createCommand) confirm(ctx context.Context, q client.Quote) error {
 	if err := t.Flush(); err != nil {
 		return err
 	}
-	if err := term.CheckMaxMonthly(fleet.Price(q.Monthly), f.maxMonthly); err != nil || f.confirmed {
+	if err := fleet.CheckMaxMonthly(fleet.Price(q.Monthly), f.maxMonthly); err != nil || f.confirmed {
 		return err
 	}
 	if !f.IsInteractive() {

@@ -56,3 +56,15 @@ func (p Price) String() string {
 	r := p.Rounded()
 	return r.Net + " " + r.Currency + " net (" + r.Gross + " gross)"
 }
+
+// IsAmount reports whether text is a positive decimal number.
+func IsAmount(text string) bool { return parseAmount(text).Sign() > 0 }
+
+// CheckMaxMonthly refuses a cost above the value of --max-monthly, unless that is empty.
+func CheckMaxMonthly(cost Price, limit string) error {
+	if limit == "" || !cost.Exceeds(Price{Net: limit, Currency: cost.Currency}) {
+		return nil
+	}
+	return Errorf(Refused, "%s %s net per month exceeds --max-monthly %s: nothing was ordered",
+		cost.Rounded().Net, cost.Currency, limit)
+}

@@ -2,7 +2,6 @@ package term
 
 import (
 	"fmt"
-	"strconv"
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
@@ -29,20 +28,11 @@ func DescribeReplaced(orders []client.Order) string {
 
 // ValidateMaxMonthly refuses a value of --max-monthly that is not an amount.
 func ValidateMaxMonthly(command, limit string) error {
-	if amount, err := strconv.ParseFloat(limit, 64); limit == "" || err == nil && amount > 0 {
+	if limit == "" || fleet.IsAmount(limit) {
 		return nil
 	}
 	return &UsageError{
 		Text: fmt.Sprintf("%s: --max-monthly %q is not an amount", command, limit),
 		Hint: "use a number, such as 120 or 107.97",
 	}
-}
-
-// CheckMaxMonthly refuses a cost above the value of --max-monthly, unless that is empty.
-func CheckMaxMonthly(cost fleet.Price, limit string) error {
-	if limit == "" || !cost.Exceeds(fleet.Price{Net: limit, Currency: cost.Currency}) {
-		return nil
-	}
-	return fleet.Errorf(fleet.Refused, "%s %s net per month exceeds --max-monthly %s: nothing was ordered",
-		cost.Rounded().Net, cost.Currency, limit)
 }

@@ -141,7 +141,7 @@ func (u *upRun) proposeProduction(ctx context.Context, w *orderWork) error {
 	setup.CreateLoadBalancer = w.request.ControlPlanes > 1
 	err := u.quote(ctx, &offer, setup)
 	if err == nil {
-		err = term.CheckMaxMonthly(fleet.Price(offer.quote.Monthly), u.flags.MaxMonthly)
+		err = fleet.CheckMaxMonthly(fleet.Price(offer.quote.Monthly), u.flags.MaxMonthly)
 	}
 	if err != nil {
 		u.NoteWrapped("note: the production setup is not available: " + err.Error())

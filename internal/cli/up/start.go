@@ -89,7 +89,7 @@ func (u *upRun) checkWork(ctx context.Context, w *upWork) error {
 		return err
 	}
 	cost, _ := w.addedCost()
-	return term.CheckMaxMonthly(cost, u.flags.MaxMonthly)
+	return fleet.CheckMaxMonthly(cost, u.flags.MaxMonthly)
 }
 
 // startInstalls starts the planned orders and installs after confirmation, and returns them with the running ones.

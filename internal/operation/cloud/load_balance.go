@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -54,7 +53,7 @@ func (o *Operations) planBalancer(ctx context.Context, req loadBalanceRequest) (
 	if err := checkMayOrder(ctx); err != nil { // a dry run reads the project too
 		return order, err
 	}
-	if amount, err := strconv.ParseFloat(limit, 64); limit != "" && (err != nil || !(amount > 0)) {
+	if limit != "" && !fleet.IsAmount(limit) {
 		return order, fleet.Errorf(fleet.Invalid, "the maximum monthly cost %q is not an amount", limit).
 			WithHint("use a number, such as 10 or 7.49")
 	}
@@ -68,12 +67,7 @@ func (o *Operations) planBalancer(ctx context.Context, req loadBalanceRequest) (
 	if order, err = o.placeBalancer(ctx, c, req.Options.Account); err != nil {
 		return order, err
 	}
-	if limit != "" && order.Agreed.Exceeds(fleet.Price{Net: limit, Currency: order.Agreed.Currency}) {
-		return order, fleet.Errorf(fleet.Refused, "the load balancer costs %s per month, more than the maximum of %s",
-			order.Agreed, limit).
-			WithHint("nothing was ordered. Raise --max-monthly to accept that cost")
-	}
-	return order, nil
+	return order, fleet.CheckMaxMonthly(order.Agreed, limit)
 }
 
 // placeBalancer chooses the project and location of a Cloud control plane, and checks that all can be targets.

@@ -46,7 +46,7 @@ func TestALoadBalancerIsRefusedBeforeItIsBought(t *testing.T) {
 			operationtest.WantError(t, options, err, text, hint)
 		}
 		wantRefusal(ctx, verb.LoadBalance, `{}`, "token issuer", "--create-load-balancer --invalidate-tokens")
-		wantRefusal(ctx, verb.LoadBalance, `{"invalidateTokens": true, "maxMonthly": "7.48"}`, "more than the maximum", "")
+		wantRefusal(ctx, verb.LoadBalance, `{"invalidateTokens": true, "maxMonthly": "7.48"}`, "exceeds --max-monthly", "")
 		wantRefusal(ctx, verb.LoadBalance, `{"maxMonthly": "ten"}`, "not an amount", "")
 
 		role := rights.Set{{Level: rights.Level{Role: rights.Administrator}, ClusterID: c.ID}}
