@@ -9,6 +9,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/manage/patches"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/addons"
 	"github.com/talos-manager/talos-manager/internal/operation/cloud"
 	"github.com/talos-manager/talos-manager/internal/operation/cluster"
 	"github.com/talos-manager/talos-manager/internal/operation/firewalls"
@@ -23,6 +24,7 @@ func TestVerbsAndDefinitionsAgree(t *testing.T) {
 	o := New(r, cluster.New(r, fw), fw)
 	node.New(r, fw)
 	cloud.New(o.Runner, &manage.Manager{}, nil, o)
+	addons.New(r, nil)
 	definitions := o.Definitions()
 	if len(definitions) != len(verb.All()) {
 		t.Errorf("%d operations are described, %d do something", len(verb.All()), len(definitions))
