@@ -176,6 +176,9 @@ func (c *clusterModel) takeSpare() {
 		}
 	}
 	c.hasSpare = true
+	if c.network != "" {
+		c.setVSwitch()
+	}
 	c.cli("server", "assign", c.spare.Name, "--cluster", c.name, "--role", "worker", "--disk", c.spare.Disks[0].WWN)
 	c.change(c.verifySize, "server", "install", c.spare.Name, "--wipe", "--wait")
 }

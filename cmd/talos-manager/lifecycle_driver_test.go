@@ -55,6 +55,7 @@ func newLifecycle(t *testing.T, seed uint64, replay string) *lifecycle {
 		{lifecycle: l, name: "metal", dedicated: l.sim.AddDedicated(l.login.User, "dedicated")},
 	}
 	l.sim.Cloud.AddLoadBalancer(l.token, "api", l.sim.Cloud.AddNetwork(l.token, "lan", "eu-central"), 6443)
+	l.sim.Robot.AddVSwitch(l.login.User, "racks", 4000)
 	l.seen = map[string]bool{}
 	l.watchFirewalls()
 

@@ -19,7 +19,7 @@ type clusterModel struct {
 	dedicated *world.Machine // its control plane; nil if that is in the Cloud
 
 	hasRecord bool
-	network   string // a Cloud network, which the spare cannot join
+	network   string // its Cloud network
 	size      int    // nodes outside the pool, without the spare
 	hasPool   bool
 	poolSize  int
@@ -39,7 +39,7 @@ var (
 func (c *clusterModel) isUp() bool             { return c.size > 0 }
 func (c *clusterModel) isDown() bool           { return !c.isUp() }
 func (c *clusterModel) hasPoolMember() bool    { return c.poolSize > 0 }
-func (c *clusterModel) canTakeSpare() bool     { return c.isUp() && !c.hasSpare && c.network == "" }
+func (c *clusterModel) canTakeSpare() bool     { return c.isUp() && !c.hasSpare && !c.hasForeignNetwork() }
 func (c *clusterModel) hasOldTalos() bool      { return c.isUp() && c.nextTalos() != "" }
 func (c *clusterModel) hasOldKubernetes() bool { return c.isUp() && c.nextKubernetes() != "" }
 func (c *clusterModel) nextTalos() string      { return nextVersion(talosVersions, c.nodes()[0].Talos) }

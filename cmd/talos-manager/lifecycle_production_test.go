@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/remote/provider"
 )
 
 func runProductionScenario(t *testing.T) {
@@ -23,6 +25,7 @@ func runProductionScenario(t *testing.T) {
 	l.step("deploy an application", c.deployApp)
 	l.step("each control plane off", c.powerOffEachControlPlane)
 	l.step("a server outside the network", c.refuseSpare)
+	l.step("a dedicated server joins through the vSwitch", c.takeSpare)
 	l.step("upgrade an add-on", c.upgradeAddon)
 	l.step("remove an add-on", c.removeAddon)
 	l.step("install an add-on", c.installAddon)
@@ -30,11 +33,11 @@ func runProductionScenario(t *testing.T) {
 	l.step("down with volumes", func() { c.down("--delete-volumes") })
 	l.step("up", func() { c.upInCloud(1, "--firewall") })
 	l.step("create a load balancer", c.createLoadBalancer)
+	l.step("the dedicated server joins a public cluster", c.takeSpare)
 	l.step("down", func() { c.down() })
 }
 
 func (c *clusterModel) canUpForProduction() bool { return !c.hasRecord && c.dedicated == nil }
-func (c *clusterModel) isPrivate() bool          { return c.isUp() && c.network != "" }
 func (c *clusterModel) isHighlyAvailable() bool  { return c.size == 3 && c.record().LoadBalancer != "" }
 func (c *clusterModel) canDeployApp() bool       { return c.isUp() && c.hasAddon(client.AddonCSI) }
 func (c *clusterModel) hasMetrics() bool         { return c.isUp() && c.hasAddon(client.AddonMetricsServer) }
@@ -102,6 +105,23 @@ func (c *clusterModel) powerOffEachControlPlane() {
 		c.await(c.verifyReady)
 		c.linger(healthCheck)
 	}
+}
+
+// hasForeignNetwork reports whether the manager would refuse to couple the cluster's network with a vSwitch.
+func (c *clusterModel) hasForeignNetwork() bool {
+	isOwn := func(r cloudResource) bool {
+		return r.title == "network "+c.network && r.labels[provider.ClusterLabel] == c.record().ID
+	}
+	return c.network != "" && !slices.ContainsFunc(slices.Collect(maps.Values(c.listResources())), isOwn)
+}
+
+func (c *clusterModel) lacksVSwitch() bool {
+	return c.isUp() && c.network != "" && c.record().VSwitch == nil
+}
+
+func (c *clusterModel) setVSwitch() {
+	id := c.cli("vswitch", "list", "-o", "jsonpath={.items[0].id}")
+	c.cli("cluster", "update", c.name, "--vswitch", strings.TrimSpace(id))
 }
 
 // refuseSpare tries to add a dedicated server to a cluster whose network has no vSwitch.

@@ -42,7 +42,7 @@ var actions = []action{
 	{"upgrade an add-on", 2, (*clusterModel).hasMetrics, (*clusterModel).upgradeAddon},
 	{"remove an add-on", 2, (*clusterModel).hasMetrics, (*clusterModel).removeAddon},
 	{"detach an add-on", 1, (*clusterModel).hasMetrics, (*clusterModel).detachAddon},
-	{"a server outside the network", 2, (*clusterModel).isPrivate, (*clusterModel).refuseSpare},
+	{"a server outside the network", 2, (*clusterModel).lacksVSwitch, (*clusterModel).refuseSpare},
 	{"each control plane off", 3, (*clusterModel).isHighlyAvailable, (*clusterModel).powerOffEachControlPlane},
 	{"scale the pool", 5, (*clusterModel).isUp, (*clusterModel).scaleAtRandom},
 	{"pause the pool", 2, (*clusterModel).hasPoolMember, (*clusterModel).pausePool},
