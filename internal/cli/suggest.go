@@ -90,5 +90,9 @@ func searchCommands(root *cobra.Command, word string, context []string) (best []
 		}
 	}
 	visit(root, nil, 0)
+	// Without a noun, a verb such as "upgrade" rarely means an add-on.
+	isOfAddon := func(name string) bool { return strings.HasPrefix(name, "addon ") }
+	ofAddons := lists.Filter(best, isOfAddon)
+	best = append(slices.DeleteFunc(best, isOfAddon), ofAddons...)
 	return best, bestScore > 1
 }

@@ -42,19 +42,6 @@ func (u *upRun) previewEndpoint(ctx context.Context, w *upWork, firstPlane clien
 	return err
 }
 
-// checkReachNetwork refuses, before the prompt, added servers that cannot reach the cluster's Cloud network.
-func (u *upRun) checkReachNetwork(ctx context.Context, w upWork) error {
-	if u.cluster.CloudNetwork == "" || len(w.added) == 0 {
-		return nil
-	}
-	req := u.assignRequest(w)
-	req.DryRun = true
-	if _, err := u.client.AssignServers(ctx, req); !clierr.IsMissingRoute(err) {
-		return err
-	}
-	return nil
-}
-
 // checkAssignable gets the refusals of assign before the prompt, unless previewEndpoint has done that.
 func (u *upRun) checkAssignable(ctx context.Context, w upWork) error {
 	if w.setsEndpoint || len(w.added) == 0 {

@@ -82,9 +82,6 @@ func (u *upRun) checkWork(ctx context.Context, w *upWork) error {
 	if err := u.checkNoSecondControlPlane(*w); err != nil {
 		return err
 	}
-	if err := u.checkReachNetwork(ctx, *w); err != nil {
-		return err
-	}
 	if err := u.checkUnstarted(ctx, w.unstarted); err != nil {
 		return err
 	}

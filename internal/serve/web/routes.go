@@ -149,7 +149,12 @@ func (s *site) pages() map[string]page.PageRoute {
 		"/rules/{id}/on":          page.Show("update-rule", s.configs.RuleSwitchPage(false)),
 		"/rules/{id}/off":         page.Show("update-rule", s.configs.RuleSwitchPage(true)),
 	}
-	maps.Copy(all, s.addonAndFirewallPages())
+	return s.withAreaPages(all)
+}
+
+func (s *site) withAreaPages(all map[string]page.PageRoute) map[string]page.PageRoute {
+	maps.Copy(all, s.addonPages())
+	maps.Copy(all, s.firewallPages())
 	maps.Copy(all, s.cloudPages())
 	for path, route := range s.verbs.Pages() {
 		if _, ok := all[path]; !ok { // a page that an area writes by hand replaces the generated one
@@ -165,13 +170,18 @@ func (s *site) pages() map[string]page.PageRoute {
 	return all
 }
 
-func (s *site) addonAndFirewallPages() map[string]page.PageRoute {
+func (s *site) addonPages() map[string]page.PageRoute {
 	return map[string]page.PageRoute{
 		"/clusters/{ref}/addons":        page.Show("list-addons", s.clusters.LoadAddonsPage),
 		"/clusters/{ref}/addons/change": page.Show("change-addon", s.clusters.LoadAddonChangePage),
-		"/clusters/{ref}/firewall":      page.Show("show-firewall", s.clusters.LoadFirewallPage),
-		"/clusters/{ref}/firewall/on":   page.Show("set-firewall", s.clusters.LoadFirewallFormPage),
-		"/clusters/{ref}/firewall/off":  page.Show("set-firewall", s.clusters.LoadFirewallOffPage),
+	}
+}
+
+func (s *site) firewallPages() map[string]page.PageRoute {
+	return map[string]page.PageRoute{
+		"/clusters/{ref}/firewall":     page.Show("show-firewall", s.clusters.LoadFirewallPage),
+		"/clusters/{ref}/firewall/on":  page.Show("set-firewall", s.clusters.LoadFirewallFormPage),
+		"/clusters/{ref}/firewall/off": page.Show("set-firewall", s.clusters.LoadFirewallOffPage),
 	}
 }
 
