@@ -111,6 +111,11 @@ func (c *cluster) syncDeployments() {
 				ObservedGeneration: d.Generation, Replicas: s.Replicas, UpdatedReplicas: s.Replicas,
 				ReadyReplicas: s.ReadyReplicas, AvailableReplicas: s.AvailableReplicas, UnavailableReplicas: max(*d.Spec.Replicas-s.AvailableReplicas, 0),
 			}
+			available := appsv1.DeploymentCondition{Type: appsv1.DeploymentAvailable, Status: corev1.ConditionTrue}
+			if d.Status.UnavailableReplicas > *d.Spec.Replicas/4 { // the default maxUnavailable
+				available.Status = corev1.ConditionFalse
+			}
+			d.Status.Conditions = []appsv1.DeploymentCondition{available}
 		})
 	}
 }
