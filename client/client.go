@@ -124,6 +124,12 @@ func (c *Client) getYAML(ctx context.Context, path string, query url.Values) ([]
 
 // send performs one request. On success the caller must close the response body; any other status is returned as an error.
 func (c *Client) send(ctx context.Context, method, path string, query url.Values, in any, header http.Header) (*http.Response, error) {
+	for _, segment := range []string{"//", "/./", "/../"} { // the manager would redirect to another route
+		if strings.Contains(path, segment) {
+			return nil, &Error{Kind: NotFound, Message: `a name cannot be empty, "." or ".."`}
+		}
+	}
+
 	body, raw := in.(io.Reader)
 	if raw {
 		header.Set("Content-Type", "application/octet-stream")

@@ -215,3 +215,12 @@ func TestAWrongSchemeIsReported(t *testing.T) {
 		}
 	}
 }
+
+func TestANameCannotSelectAnotherRoute(t *testing.T) {
+	c := newTestClient(t, func(_ http.ResponseWriter, r *http.Request) { t.Errorf("sent %s", r.URL) })
+	for _, name := range []string{"", ".", ".."} {
+		if _, err := c.PlanAddon(t.Context(), "prod", name, AddonChange{}); err == nil {
+			t.Errorf("%q is accepted", name)
+		}
+	}
+}
