@@ -198,7 +198,7 @@ func startRunner(ctx context.Context, o Options) (*runner, error) {
 	settings, err := app.Read(map[string]string{
 		"data-dir": filepath.Join(o.Dir, "data"), "host": r.url, "listen": l.Addr().String(),
 		"robot-url": r.sim.RobotURL(), "cloud-url": r.sim.CloudURL(), "factory-url": r.sim.FactoryURL(),
-		"chart-mirror": simulator.ChartsURL,
+		"chart-mirror": cmp.Or(r.sim.ExposedChartsURL(), simulator.ChartsURL),
 		"sync-every":   "5m", "look-every": "2s", "pace": fmt.Sprint(o.Speed), "node-logs-listen": logsAddr,
 	}, func(string) string { return "" }, "")
 	if err == nil {

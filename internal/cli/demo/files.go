@@ -59,7 +59,9 @@ func (r *runner) formatNextSteps() string {
 		fmt.Fprintf(&b, "  start the demo with --expose to use hcloud, talosctl and kubectl\n")
 		return b.String()
 	}
-	fmt.Fprintf(&b, "  . %s && hcloud server list\n", env)
+	if len(r.inventory.tokens) > 0 { // or hcloud would use the user's real project
+		fmt.Fprintf(&b, "  . %s && hcloud server list\n", env)
+	}
 	fmt.Fprintf(&b, "  . %s && talosctl version\n", env)
 	fmt.Fprintf(&b, "  . %s && kubectl get nodes -o wide\n", env)
 	fmt.Fprintf(&b, "  . %s && curl -u \"$HETZNER_WEBSERVICE_USER:$HETZNER_WEBSERVICE_PASSWORD\" \"$ROBOT_URL/server\"\n", env)
