@@ -55,7 +55,7 @@ func (a *addonChange) allFlags() *cobra.Command {
 
 func (a *addonChange) run(ctx context.Context, c *client.Client, args []string) (err error) {
 	cluster, name := args[0], args[1]
-	if err := fleet.CheckName("add-on", name); err != nil { // without a name, the preview's URL is that of a change
+	if err := fleet.CheckName("add-on", name); err != nil {
 		return err
 	}
 	if a.change.Values, err = a.readValues(); err != nil {
@@ -221,6 +221,8 @@ func writeAddonPlan(w io.Writer, plan client.AddonPlan) {
 	}
 	if plan.Unchanged {
 		fmt.Fprintln(w, "No changes.")
+	} else if len(plan.Objects) == 0 {
+		fmt.Fprintln(w, "No Kubernetes object changes.")
 	}
 	fmt.Fprintln(w)
 }

@@ -81,8 +81,11 @@ func (u *upRun) describeWork(w upWork, deliveryNote string) string {
 	if u.cluster.Endpoint != "" && u.cluster.Endpoint != fleet.PendingEndpoint {
 		lines[0] += ", at " + u.cluster.Endpoint
 	}
-	lines.add("control planes", append(namesOf(w.withRole(client.ControlPlane, w.toInstall())), w.quotedNames(client.ControlPlane)...)...)
-	lines.add("workers", append(namesOf(w.withRole(client.Worker, w.toInstall())), w.quotedNames(client.Worker)...)...)
+	names := func(role string) []string {
+		return append(namesOf(w.withRole(role, w.toInstall())), w.quotedNames(role)...)
+	}
+	lines.add("control planes", names(client.ControlPlane)...)
+	lines.add("workers", names(client.Worker)...)
 	if len(w.quote.Servers) > 0 {
 		lines.add("new servers", append(describeQuote(w.quote), "billed to account "+w.quote.Account)...)
 	}

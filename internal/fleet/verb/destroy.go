@@ -73,7 +73,8 @@ var DestroyCluster = Verb{
 		"Deletes the servers that the manager created, and their firewalls. No node is drained.",
 		"Lists the remaining billed resources. By default the cluster record is kept, so you can recreate the cluster.",
 	},
-	Loses: "the cluster: etcd, all pods, and the disks of all servers. Cloud volumes, floating IPs, snapshots and load balancers are kept by default.",
+	Loses: "the cluster: etcd, all pods, and the disks of all servers. " +
+		"Cloud volumes, floating IPs, snapshots and load balancers are kept by default.",
 	Guards: []string{
 		"A server that the manager did not create is never deleted, and is wiped only on request.",
 		"It is refused if a server is protected at Hetzner, or while a user's operation such as an upgrade is active.",

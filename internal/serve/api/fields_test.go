@@ -182,7 +182,7 @@ func TestEveryFieldIsDescribed(t *testing.T) {
 			delete(properties, f.Name)
 		}
 		for property := range properties {
-			if property != "patches" && property != "variables" { // they have commands and pages of their own
+			if !slices.Contains([]string{"patches", "variables", "setup"}, property) { // they have their own flags
 				t.Errorf("%s.%s has a type that package field skips: it gets no flag and no input", name, property)
 			}
 		}

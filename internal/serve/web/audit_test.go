@@ -85,6 +85,9 @@ func TestEveryFormAboveAReaderIsAudited(t *testing.T) {
 		if path == createPath { // without the sum that a page has shown, it only previews
 			r.PostForm = url.Values{"shown": {"1"}}
 		}
+		if action == "change-addon" { // likewise without a plan
+			r.PostForm = url.Values{"plan": {"1"}}
+		}
 		r.Header.Set("Authorization", "Bearer "+token)
 		l.app.Handler.ServeHTTP(httptest.NewRecorder(), r)
 		all, err := l.store.AuditEntries(t.Context(), store.AuditFilter{Person: name})

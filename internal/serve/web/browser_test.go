@@ -26,7 +26,12 @@ func (l *lab) pagePaths(t testing.TB) []string {
 	for _, name := range []string{"server-0", "server-1", "server-5", "server-7"} {
 		all = append(all, "/servers/"+l.serverNamed(t, name).ID)
 	}
-	for _, more := range []func(testing.TB) []string{l.framePagePaths, l.actionPagePaths, l.serverTablePaths, l.seedWizardPages, l.seedServerPages, l.seedConfigPages, l.seedGalleryPages, l.seedClusterPages, l.seedFirewallPages, l.seedAddonPages, l.seedCloudPages, l.seedOperationPages, l.seedLogPages, l.seedMirrorPage, l.seedNotifierPage, l.seedPeoplePages, l.seedTokenPages, l.seedSignOnPage, l.seedExtensionPages, l.seedAuditPages} {
+	for _, more := range []func(testing.TB) []string{
+		l.framePagePaths, l.actionPagePaths, l.serverTablePaths, l.seedWizardPages, l.seedServerPages,
+		l.seedConfigPages, l.seedGalleryPages, l.seedClusterPages, l.seedFirewallPages, l.seedAddonPages,
+		l.seedCloudPages, l.seedOperationPages, l.seedLogPages, l.seedMirrorPage, l.seedNotifierPage,
+		l.seedPeoplePages, l.seedTokenPages, l.seedSignOnPage, l.seedExtensionPages, l.seedAuditPages,
+	} {
 		all = append(all, more(t)...)
 	}
 	seen := map[string]bool{}

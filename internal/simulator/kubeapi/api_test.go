@@ -336,7 +336,7 @@ func TestKubectlGetsItsTables(t *testing.T) {
 		for _, s := range []struct{ path, columns, row string }{
 			{"/api/v1/nodes", "Name Status Roles Age Version Internal-IP External-IP OS-Image Kernel-Version Container-Runtime", "cp-1 Ready control-plane"},
 			{"/api/v1/namespaces/kube-system/pods/kube-scheduler-cp-1", "Name Ready Status Restarts Age IP Node Nominated Node Readiness Gates", "kube-scheduler-cp-1 1/1 Running 0"},
-			{"/api/v1/namespaces/default/services", "Name Age", "kubernetes"},
+			{"/api/v1/namespaces/default/services", "Name Type Cluster-IP External-IP Port(s) Age", "kubernetes ClusterIP"},
 		} {
 			table := metav1.Table{}
 			data, err := c.CoreV1().RESTClient().Get().AbsPath(s.path).SetHeader("Accept", "application/json;as=Table;v=v1;g=meta.k8s.io,application/json").DoRaw(t.Context())
