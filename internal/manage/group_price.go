@@ -39,6 +39,9 @@ func (m *Manager) planPrice(ctx context.Context, p *groupPlan, account fleet.Acc
 	if err := checkGroupFitsNetwork(ctx, driver, p.cluster, *g); err != nil {
 		return err
 	}
+	if err := p.checkVolumesCanFollow(ctx, driver); err != nil {
+		return err
+	}
 	needsConsent := isOtherOffer || grows || each.Exceeds(g.Agreed) || len(p.detached) > 0
 	if g.Count > 0 && needsConsent && !g.Hold.Paused {
 		g.Agreed = each

@@ -7,6 +7,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/remote/provider"
 )
 
 // planRoll chooses the members that a roll replaces. Repeating the request continues a roll. So does resuming its pool,
@@ -32,6 +33,26 @@ func (m *Manager) planRoll(ctx context.Context, p *groupPlan) {
 	if len(p.rolled) > 0 {
 		p.volumes, p.volumesErr = m.LocalVolumes(ctx, p.cluster.ID)
 	}
+}
+
+// checkVolumesCanFollow refuses a roll that would strand pods: a volume attaches only to servers in its own location.
+func (p *groupPlan) checkVolumesCanFollow(ctx context.Context, driver provider.Driver) error {
+	moving := lists.Filter(p.rolled, func(m GroupMember) bool {
+		return m.Server.ID != "" && !slices.Contains(p.group.Locations, m.location())
+	})
+	project, ok := driver.(provider.ResourceDriver)
+	if !ok || len(moving) == 0 {
+		return nil
+	}
+	resources, err := project.Resources(ctx)
+	for _, r := range resources {
+		i := slices.IndexFunc(moving, func(m GroupMember) bool { return m.Server.ProviderID == r.ServerID })
+		if r.Kind == provider.Volume && i >= 0 {
+			return fleet.Errorf(fleet.Refused, "%s uses %s, which cannot leave %s", moving[i].Name, r.Title(), r.Location).
+				WithHint("keep %s among the pool's locations, or first move or stop the volume's pod", r.Location)
+		}
+	}
+	return err
 }
 
 // isRolling reports whether the roll will remove one of the staying members.

@@ -157,6 +157,11 @@ func (b Batch) plan(highest int, group []fleet.Order) ([]fleet.Order, error) {
 			used[locationOf(order)]++
 		}
 	}
+	for _, order := range group { // a roll refills its members' locations first, because volumes cannot move
+		if b.roll.Includes(order.ID) && used[locationOf(order)] == 0 {
+			used[locationOf(order)] = -1
+		}
+	}
 
 	var orders []fleet.Order
 	for i := range b.Count {

@@ -86,6 +86,28 @@ func TestARollReplacesOneMemberAtATimeDespiteCrashes(t *testing.T) {
 	})
 }
 
+func TestARollDoesNotLeaveTheLocationOfAVolume(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		l := newRunningGroupLab(t, workflow.Options{})
+		l.set(groupOf(1))
+		l.settle("1 of 1")
+		move := client.WorkerGroupChange{Roll: true, Locations: []string{"hel1"}}
+		l.must(l.Manager.PreviewWorkerGroup(t.Context(), "prod", "", move))
+
+		l.Sim.Cloud.AddVolume(l.Machine(t, "prod-worker-1"), "data", 10)
+		_, err := l.Manager.PreviewWorkerGroup(t.Context(), "prod", "", move)
+		operationtest.WantError(t, "roll", err, "prod-worker-1 uses volume data", "among the pool's locations")
+
+		// The first successor stays with the volume, although the pool now prefers another location.
+		home := l.Server(t, "prod-worker-1").Location
+		l.set(client.WorkerGroupChange{Roll: true, Locations: []string{"hel1", home}})
+		l.settle("1 of 1")
+		if got := l.Server(t, "prod-worker-2").Location; got != home {
+			t.Errorf("the successor is in %s, want %s", got, home)
+		}
+	})
+}
+
 func TestAStoppedRollKeepsTheOldMember(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		ctx, l := t.Context(), newRunningGroupLab(t, workflow.Options{})
