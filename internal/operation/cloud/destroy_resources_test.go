@@ -172,3 +172,14 @@ func TestASecondDownRemembersTheServicesOfAFailedOne(t *testing.T) {
 		s.wantResources()
 	})
 }
+
+func TestDownAfterDestroyDeletesTheLoadBalancersOfServices(t *testing.T) {
+	inBareShop(t, true, func(t *testing.T, s *shop) {
+		s.WaitSuccess(t, s.buy(productionServers("prod")).Operation.ID)
+		_, name := s.addService("web", "")
+		s.destroy(`{"yes": true}`)
+		s.wantResources("prod", "prod-api", name)
+		s.destroy(downWithBalancers)
+		s.wantResources()
+	})
+}

@@ -44,14 +44,12 @@ func (o *Operations) readKubernetesOnce(
 
 // findResources adds to d what is deleted besides servers, and what stays.
 func (o *Operations) findResources(ctx context.Context, req destroyClusterRequest, d *doomedCluster) (err error) {
-	if req.Options.DeleteLoadBalancers || req.Options.DeleteVolumes {
-		err := o.readKubernetesOnce(ctx, req.Cluster, func(ctx context.Context, k *kube.Cluster) (err error) {
-			d.Kubernetes, err = k.CloudResources(ctx)
-			return err
-		})
-		d.unreachable = err != nil && !req.Cluster.BootstrappedAt.IsZero()
-	}
-	if wasRead := d.Kubernetes.Services != nil && !d.unreachable; !wasRead && !req.Cluster.BootstrappedAt.IsZero() {
+	readErr := o.readKubernetesOnce(ctx, req.Cluster, func(ctx context.Context, k *kube.Cluster) (err error) {
+		d.Kubernetes, err = k.CloudResources(ctx)
+		return err
+	})
+	d.unreachable = readErr != nil && req.Options.DeleteLoadBalancers && !req.Cluster.BootstrappedAt.IsZero()
+	if wasRead := d.Kubernetes.Services != nil && readErr == nil; !wasRead {
 		if err := o.recallKubernetes(ctx, req.Cluster, d); err != nil {
 			return err
 		}
@@ -60,16 +58,19 @@ func (o *Operations) findResources(ctx context.Context, req destroyClusterReques
 	return err
 }
 
-// recallKubernetes reuses what an unfinished destruction has read before it began to delete servers.
+// recallKubernetes reuses what an earlier destruction has read before it began to delete servers.
 func (o *Operations) recallKubernetes(ctx context.Context, c fleet.Cluster, d *doomedCluster) error {
 	earlier, err := o.Store.Operations(ctx, store.OperationFilter{
 		ClusterID: c.ID, Kind: verb.DestroyCluster.Kind, FinishedSince: c.BootstrappedAt,
-		States: []fleet.OperationState{fleet.Failed, fleet.Cancelled},
+		States: []fleet.OperationState{fleet.Failed, fleet.Cancelled, fleet.Succeeded},
 	})
 	for _, op := range earlier {
 		plan, _, err := doomedKey.Read(ctx, o.Store, op.ID)
 		if err != nil {
 			return err
+		}
+		if c.BootstrappedAt.IsZero() { // that destruction has ended, and its volumes may have a new user
+			plan.Kubernetes.Volumes = nil
 		}
 		if plan.Deleted > 0 && len(plan.Kubernetes.Services)+len(plan.Kubernetes.Volumes) > 0 {
 			d.Kubernetes, d.unreachable = plan.Kubernetes, false
