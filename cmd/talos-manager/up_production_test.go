@@ -115,3 +115,17 @@ func TestUpReportsAFailedAddonAndRetriesIt(t *testing.T) {
 	}
 	u.expectOrdered(1)
 }
+
+func TestUpWarnsIfAKeptRecordHasLostItsNetwork(t *testing.T) {
+	t.Parallel()
+	u := startNewUser(t)
+	u.expect("export HCLOUD_TOKEN="+u.lab.token, 0)
+	const up = "talos-manager up prod --type cx23 --location fsn1 --count 1 --yes"
+	const cure = "talos-manager firewall enable prod --port nodeports"
+	u.expect(up+" --production --share-token && talos-manager down prod --keep-record --yes", 0)
+
+	u.expect(up+" --production --dry-run", 0, "network prod", "load balancer prod-api")
+	u.expect(up, 0, "private network was deleted", "Warning: add-on hccm", cure)
+	u.expect(cure+" --yes --wait", 0)
+	u.expect("talos-manager addon list prod | grep nodeports", 1)
+}

@@ -109,6 +109,7 @@ func (e *AddonEdit) prepare(ctx context.Context, req AddonRequest) (plan client.
 		return client.AddonPlan{ID: w.planID(nil), Addon: describeAddon(ctx, w.old), Unchanged: true}, nil
 	}
 	plan.ID, plan.Addon = w.planID(plan.Objects), describeAddon(ctx, w.Addon)
+	plan.Notes = append(plan.Notes, e.m.firewallWarnings(ctx, c, w.Addon)...)
 	if w.Token != "" && w.State == fleet.AddonPending {
 		plan.TokenWarning = e.TokenWarning
 	}

@@ -1,12 +1,14 @@
 package manage
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/addon"
+	"github.com/talos-manager/talos-manager/internal/fleet/firewall"
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
@@ -43,9 +45,32 @@ func (m *Manager) Addons(ctx context.Context, clusterRef string) (list []client.
 		if m.hasOutdatedToken(ctx, a) {
 			out.Warnings = append(out.Warnings, "the account's token was rotated: upgrade the add-on to use the new one")
 		}
+		out.Warnings = append(out.Warnings, m.firewallWarnings(ctx, c, a)...)
 		list = append(list, out)
 	}
 	return list, nil
+}
+
+// firewallWarnings warns if the cloud controller's load balancers cannot reach the nodes.
+func (m *Manager) firewallWarnings(ctx context.Context, c fleet.Cluster, a fleet.Addon) []string {
+	if a.Name != client.AddonCloudController || !isWanted(a) || c.BootstrappedAt.IsZero() {
+		return nil
+	}
+	record, firewallErr := m.Store.Firewall(ctx, c.ID)
+	layer, layerErr := m.Store.Layer(ctx, fleet.ScopeCluster, c.ID)
+	if err := cmp.Or(firewallErr, layerErr); err != nil {
+		return []string{"cannot check the firewall: " + err.Error()}
+	}
+	if layer.NodeNetwork().IsValid() || !firewall.ClosesNodePorts(record.Settings) {
+		return nil
+	}
+	return []string{nodePortsWarning(c.Name)}
+}
+
+func nodePortsWarning(cluster string) string {
+	return fleet.Advicef(
+		"Without a private network, the firewall blocks the load balancers of Services. To open the node ports: %s",
+		fleet.Command("firewall enable", cluster, "--port", "nodeports")).Text
 }
 
 // SortAddons puts the built-in add-ons first, in install order.

@@ -59,9 +59,7 @@ func (m *Manager) PrepareSetup(ctx context.Context, c fleet.Cluster, n *client.N
 	}
 	s.TokenWarning = s.addons.TokenWarning
 	if slices.Contains(names, client.AddonCloudController) && n.Firewall && c.CloudNetwork == "" {
-		s.Notes = append(s.Notes, fleet.Advicef(
-			"Without a private network, the firewall blocks the load balancers of Services. To open the node ports: %s",
-			fleet.Command("firewall enable", c.Name, "--port", "nodeports")).Text)
+		s.Notes = append(s.Notes, nodePortsWarning(c.Name))
 	}
 	return s, nil
 }

@@ -80,3 +80,11 @@ func withAddonProblems(h client.ClusterHealth, addons []client.Addon) client.Clu
 	}
 	return h
 }
+
+func (u *upRun) noteAddonWarnings() {
+	for _, a := range u.addons {
+		for _, warning := range a.Warnings {
+			u.NoteWrapped("Warning: add-on " + a.Name + ": " + warning)
+		}
+	}
+}

@@ -239,6 +239,7 @@ func (u *upRun) finish(ctx context.Context, h client.ClusterHealth) (err error) 
 		return err
 	}
 
+	defer u.noteAddonWarnings()
 	defer u.noteWhyNoPodStarts(h.Kubernetes)
 	return u.Print(u.cluster, func(t *term.Table) {
 		state := "healthy"

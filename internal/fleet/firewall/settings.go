@@ -260,3 +260,10 @@ func Summary(s fleet.FirewallSettings) string {
 	parts := []string{"on", "Kubernetes API from " + cmp.Or(strings.Join(s.Kubernetes, ","), WordEverywhere), "Talos API from " + strings.Join(append([]string{"the manager"}, s.Talos...), ",")}
 	return strings.Join(append(parts, s.Ports...), "; ")
 }
+
+// ClosesNodePorts reports whether the firewall is on, and no custom rule opens any node port.
+func ClosesNodePorts(s fleet.FirewallSettings) bool {
+	rules, _ := parseOwnPorts(s.Ports) // saved settings are valid
+	hasNodePort := func(r fleet.PortRange) bool { return r.First <= lastNodePort && r.Last >= firstNodePort }
+	return s.On && !slices.ContainsFunc(rules, func(p ownPort) bool { return slices.ContainsFunc(p.ports, hasNodePort) })
+}

@@ -20,8 +20,11 @@ const networkNote = "The private network holds up to 100 servers, from this proj
 func (o *Operations) quoteResources(ctx context.Context, q *quote, p *manage.Purchase, n client.NewServers) error {
 	c := &p.Cluster
 	kinds, err := o.resourcesToCreate(ctx, *c, n)
-	if err != nil || len(kinds) == 0 {
+	if err != nil {
 		return err
+	}
+	if len(kinds) == 0 {
+		return o.noteDeletedNetwork(ctx, q, *c)
 	}
 	offers, err := p.Catalog.FindOffers(cmp.Or(n.ControlPlaneType, n.Type), n.Locations)
 	if err != nil {
@@ -51,6 +54,19 @@ func (o *Operations) quoteResources(ctx context.Context, q *quote, p *manage.Pur
 		q.addResource(order)
 	}
 	return nil
+}
+
+// noteDeletedNetwork warns if the kept record of a private cluster is about to become a public one.
+func (o *Operations) noteDeletedNetwork(ctx context.Context, q *quote, c fleet.Cluster) error {
+	if q.NewCluster || c.CloudNetwork != "" {
+		return nil
+	}
+	layer, err := o.Store.Layer(ctx, fleet.ScopeCluster, c.ID)
+	if layer.NodeNetwork().IsValid() {
+		q.Notes = append(q.Notes, "The cluster's private network was deleted, so the new nodes use public addresses. "+
+			"To recreate it, run up with --production or --create-network.")
+	}
+	return err
 }
 
 // resourcesToCreate returns the kinds that the cluster lacks, and that n or an earlier request has asked for.

@@ -30,7 +30,7 @@ const (
 
 const (
 	useOtherTool = "install the chart with Helm, Flux or Argo CD"
-	checkURLHint = "check the repository's URL: it is the one that helm repo add takes"
+	checkURLHint = "check the repository's URL: use the same as for helm repo add. Also check CHART_MIRROR, if set"
 )
 
 // Client fetches and renders charts.
