@@ -4,12 +4,12 @@ import (
 	"context"
 	"encoding/json"
 	"maps"
-	"reflect"
 	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -21,6 +21,8 @@ const rulesAnnotation = "talos-manager/rules"
 type ruleRecord struct {
 	Labels map[string]string `json:"labels,omitempty"`
 	Taints []fleet.Taint     `json:"taints,omitempty"`
+	// Disowned taints stay without a rule, and belong to the next rule that sets them. For labels, see labelsSetByUs.
+	Disowned []fleet.Taint `json:"disowned,omitempty"`
 }
 
 // NonRuleLabels returns the node's labels that no rule has set.
@@ -64,7 +66,9 @@ func (c *Cluster) DisownExcept(ctx context.Context, node string, labels map[stri
 		old, wanted := convertNode(o).fromRules, ruleRecord{Labels: labels}
 		kept := ruleRecord{Labels: maps.Clone(old.Labels), Taints: slices.Clone(old.Taints)}
 		maps.DeleteFunc(kept.Labels, func(key, _ string) bool { return !wanted.hasLabel(key) })
-		kept.Taints = slices.DeleteFunc(kept.Taints, func(t fleet.Taint) bool { return !slices.Contains(taints, t) })
+		hasNoRule := func(t fleet.Taint) bool { return !slices.Contains(taints, t) }
+		kept.Taints = slices.DeleteFunc(kept.Taints, hasNoRule)
+		kept.Disowned = lists.Union(old.Disowned, lists.Filter(old.Taints, hasNoRule))
 		if kept.equal(old) {
 			return nil, nil
 		}
@@ -143,26 +147,31 @@ func (n Node) nextTaints(taints []fleet.Taint, record *ruleRecord) []fleet.Taint
 			continue
 		}
 		i := slices.IndexFunc(next, sameKeyAndEffect(t))
+		isFromRule := slices.Contains(n.fromRules.Taints, t) || slices.Contains(n.fromRules.Disowned, t)
 		switch {
 		case i < 0:
 			next = append(next, t)
-		case next[i] == t && !slices.Contains(n.fromRules.Taints, t): // set by another writer
+		case next[i] == t && !isFromRule: // set by another writer
 			continue
 		default:
 			next[i] = t
 		}
 		record.Taints = append(record.Taints, t)
 	}
+	record.Disowned = lists.Filter(n.fromRules.Disowned, func(t fleet.Taint) bool {
+		return slices.Contains(next, t) && !slices.Contains(record.Taints, t)
+	})
 	return next
 }
 
 func (r ruleRecord) equal(other ruleRecord) bool {
-	return maps.Equal(r.Labels, other.Labels) && (len(r.Taints)+len(other.Taints) == 0 || reflect.DeepEqual(r.Taints, other.Taints))
+	return maps.Equal(r.Labels, other.Labels) && slices.Equal(r.Taints, other.Taints) &&
+		slices.Equal(r.Disowned, other.Disowned)
 }
 
 // annotationValue returns the record for a merge patch. An empty record yields nil, which removes the annotation.
 func (r ruleRecord) annotationValue() any {
-	if len(r.Labels)+len(r.Taints) == 0 {
+	if len(r.Labels)+len(r.Taints)+len(r.Disowned) == 0 {
 		return nil
 	}
 	data, err := json.Marshal(r)

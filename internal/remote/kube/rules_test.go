@@ -84,3 +84,27 @@ func TestANodeFollowsRulesAndLosesOnlyWhatTheyPutThere(t *testing.T) {
 		is("what a release before had put there", map[string]string{"theirs": "1", "both": "1", "talos": "1", "tier": "mine"}, "talos=", "theirs=")
 	})
 }
+
+// A pool member that is adopted after a restore is outside its pool until the pool resumes.
+func TestADisownedTaintReturnsToItsRule(t *testing.T) {
+	t.Parallel()
+	onSimulatorAndReal(t, func(l *lab) {
+		const node = "disowned-1"
+		taint := fleet.Taint{Key: "pool", Effect: fleet.NoSchedule}
+		l.addNode(node, nil)
+		apply := func(wantTaint bool, taints ...fleet.Taint) {
+			l.Helper()
+			err := l.ApplyRules(l.Context(), node, nil, taints)
+			if n, _ := l.Node(l.Context(), node); err != nil || slices.Contains(n.Taints, taint) != wantTaint {
+				l.Fatalf("the node has the taints %v: %v", n.Taints, err)
+			}
+		}
+		apply(true, taint)
+		if err := l.DisownExcept(l.Context(), node, nil, nil); err != nil {
+			l.Fatal(err)
+		}
+		apply(true)
+		apply(true, taint)
+		apply(false)
+	})
+}
