@@ -96,6 +96,9 @@ func unapprovedCSRFaults(ctx context.Context, r *operation.Runner, cluster fleet
 			continue
 		}
 		reported[csr.Node] = true
+		if _, err := k.Node(ctx, csr.Node); !ours && fleet.KindOf(err) == fleet.NotFound { // a request outlives its node
+			continue
+		}
 		all = append(all, fleet.Fault{
 			ServerID: s.ID, Node: csr.Node, Check: unapprovedCSRCheck,
 			Reason: "its kubelet serving certificate is not approved, so pod logs may fail: the request " + why,

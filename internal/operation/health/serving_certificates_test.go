@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation/health"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
@@ -55,6 +57,27 @@ func TestCertificatesOfKubeletsAreApproved(t *testing.T) {
 		wait()
 		if said() {
 			t.Error("it is said still")
+		}
+	})
+}
+
+func TestTheCertificateRequestOfADeletedNodeIsNoFault(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := operationtest.New(t)
+		c := l.CreateCluster(t, nil, []string{"control-plane-1", "worker-1"})
+		l.SetPatch(t, "rotate", `{apiVersion: v1alpha1, kind: KubeletConfig, extraArgs: {rotate-server-certificates: "true"}}`)
+		l.StartEngine(t, workflow.Options{})
+		l.BootNodes(t, "control-plane-1", "worker-1")
+		l.SetState(t, "worker-1", fleet.Known)
+		l.Machine(t, "worker-1").CutPower()
+		if err := l.Clientset(t).Core.Nodes().Delete(t.Context(), "worker-1", metav1.DeleteOptions{}); err != nil {
+			t.Fatal(err)
+		}
+
+		all, _, err := health.Check(t.Context(), l.Ops, c)
+		if err != nil || slices.ContainsFunc(all, func(f fleet.Fault) bool { return f.Node == "worker-1" }) {
+			t.Errorf("got the faults %+v, %v", all, err)
 		}
 	})
 }
