@@ -97,7 +97,14 @@ func balancerOptions(o fleet.ResourceOrder, labels map[string]string, networkID 
 func (d *Driver) DeleteResource(ctx context.Context, r provider.Resource) (err error) {
 	switch id := numericID(r.ID); r.Kind {
 	case provider.Balancer:
-		_, err = d.api.LoadBalancer.Delete(ctx, &hcloud.LoadBalancer{ID: id})
+		_, err = d.runAction(ctx, "delete "+r.Title(), func() (*hcloud.Action, error) {
+			result, _, err := d.api.LoadBalancer.DeleteWithResult(ctx, &hcloud.LoadBalancer{ID: id})
+			if hcloud.IsError(err, hcloud.ErrorCodeNotFound) {
+				return nil, nil // there is no action to wait for
+			}
+			return result.Action, err
+		})
+		return err
 	case provider.Volume:
 		_, err = d.api.Volume.Delete(ctx, &hcloud.Volume{ID: id})
 	case provider.CloudNetwork:
