@@ -86,6 +86,9 @@ func workloadProblems(
 			if cause := builtin.CrashCauses[ref.Kind]; cause != "" && p.CrashingContainer != "" {
 				p.Reason += ". " + cause
 			}
+			if p.IsMissing {
+				p.Reason += ". Upgrading the add-on restores it"
+			}
 			all = append(all, p)
 		}
 	}

@@ -150,7 +150,7 @@ func TestAddonFaultsNameTheirCauseAndOutlastAnOutage(t *testing.T) {
 
 		deployments := l.Clientset(t).Apps.Deployments("kube-system")
 		must(t, deployments.Delete(t.Context(), "metrics-server", metav1.DeleteOptions{}))
-		l.wantCause("Deployment kube-system/metrics-server is missing", "addon upgrade prod metrics-server")
+		l.wantCause("Deployment kube-system/metrics-server is missing. Upgrading", "addon upgrade prod metrics-server")
 
 		l.Machine(t, "control-plane-1").CutPower()
 		report, err := l.Reconciler.Checkup(t.Context(), l.ClusterRecord(t))
