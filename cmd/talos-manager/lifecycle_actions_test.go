@@ -89,8 +89,18 @@ func (c *clusterModel) scale(count int) {
 	c.allow(count-c.poolSize, c.poolPattern(), bought)
 	c.allow(c.poolSize-count, c.poolPattern(), deleted, wiped)
 	c.hasPool, c.poolSize = true, count
-	c.change(c.verifySize, "cluster", "workers", c.name, "--group", "pool", "--type", serverType, "--location", "fsn1",
+	c.change(c.verifyPool, "cluster", "workers", c.name, "--group", "pool", "--type", serverType, "--location", "fsn1",
 		"--replace-after", replaceAfter.String(), "--count", fmt.Sprint(count), "--yes", "--wait")
+}
+
+// verifyPool also notices a failed resume, after which the size may be right.
+func (c *clusterModel) verifyPool() error {
+	pools, err := c.manager.client.WorkerGroups(c.t.Context(), c.name)
+	c.must(err)
+	if len(pools.Items) == 0 || pools.Items[0].Paused {
+		return fmt.Errorf("the pool of %s is missing or paused", c.name)
+	}
+	return c.verifySize()
 }
 
 func (c *clusterModel) patchAndApply() {
