@@ -108,7 +108,7 @@ type applier struct {
 	importedClusters []string // names of the new clusters that come with their secrets
 	groupPlans       []*groupPlan
 	addonEdits       []*AddonEdit // in the order of plan.Addons
-	monthly          fleet.Price  // of the groups whose price needs a yes
+	monthly          fleet.Price  // of the node pools whose cost needs confirmation
 
 	writes []fileWrite
 	tests  []fileTest

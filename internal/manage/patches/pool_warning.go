@@ -27,7 +27,7 @@ func (t *Trial) poolWarnings(ctx context.Context) ([]BrokenGroup, error) {
 	return warned.grouped(t), nil
 }
 
-// isUserPatch is false for disabled patches, and for those that the manager writes for each new Cloud server.
+// isUserPatch is false for disabled patches, and for the generated network patches.
 func isUserPatch(p fleet.Patch) bool {
 	return !p.Off && !machineconfig.IsServerNetworkPatch(p.Name)
 }
