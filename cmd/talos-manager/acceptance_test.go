@@ -24,20 +24,25 @@ func TestAcceptance(t *testing.T) {
 	occupyDefaultPort()
 
 	t.Run("passes", func(t *testing.T) {
-		a := acceptanceRun{newLab(t, 0, 0), program}
+		a := acceptanceRun{lab: newLab(t, 0, 0), program: program}
 		a.expect(a.token+"\nyes\n", 0, "--- PASS: reboot the application's worker", "\n0 of ")
 		a.wantServers(5, 0)
 	})
 	t.Run("refuses", func(t *testing.T) {
-		a := acceptanceRun{newLab(t, 0, 0), program}
+		a := acceptanceRun{lab: newLab(t, 0, 0), program: program}
 		a.expect("", 1, "never reads HCLOUD_TOKEN")
 		a.expect(a.token+"\ny\n", 1, "107.44", "a load balancer for 7.49", "nothing was bought")
 		a.sim.Cloud.AddNetwork(a.token, "office", "eu-central")
 		a.expect(a.token+"\nyes\n", 1, "not empty", "office")
 		a.wantServers(0, 0)
 	})
+	t.Run("cleans up after Ctrl-C", func(t *testing.T) {
+		a := acceptanceRun{lab: newLab(t, 0, 0), program: program, interruptAt: "/servers"}
+		a.expect(a.token+"\nyes\n", 1, "FAIL: create the cluster", "PASS: check that nothing is left")
+		a.wantServers(max(1, len(a.sim.Cloud.Ledger(a.token))), 0)
+	})
 	t.Run("cleans up after up and down fail", func(t *testing.T) {
-		a := acceptanceRun{newLab(t, 0, 0), program}
+		a := acceptanceRun{lab: newLab(t, 0, 0), program: program}
 		a.sim.Cloud.Inject(hetzner.Fault{Method: "POST", Path: "/networks", BeforeSend: func() {
 			a.sim.Cloud.OrderServer(a.token, "foreign", nil)
 		}})
@@ -54,7 +59,8 @@ func TestAcceptance(t *testing.T) {
 
 type acceptanceRun struct {
 	*lab
-	program string
+	program     string
+	interruptAt string // the program gets SIGINT at the first POST to this path of the Cloud API
 }
 
 // expect runs the program with input, and checks its exit code and output. It must leave no copy of the token behind.
@@ -68,6 +74,10 @@ func (a acceptanceRun) expect(input string, exitCode int, parts ...string) {
 		"-poll", "50ms", "-timeout", waitTimeout.String())
 	cmd.Env = append(a.managerEnv(), "PATH="+os.Getenv("PATH"), "TMPDIR="+tmp, "HCLOUD_TOKEN="+a.token)
 	cmd.Stdin = strings.NewReader(input)
+	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(os.Interrupt) }, waitTimeout
+	if a.interruptAt != "" {
+		a.sim.Cloud.Inject(hetzner.Fault{Method: "POST", Path: a.interruptAt, BeforeSend: cancel})
+	}
 
 	out, err := cmd.CombinedOutput()
 	isMissing := func(part string) bool { return !strings.Contains(string(out), part) }

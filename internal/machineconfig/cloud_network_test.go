@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"testing"
 
+	"github.com/siderolabs/talos/pkg/machinery/config"
+
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -26,26 +28,9 @@ func TestCloudNetworkPatchesAddOnlyWhatIsMissing(t *testing.T) {
 	} {
 		in := newInput(t, c.talos, DefaultKubernetesFor(c.talos), c.role, Patch{"own", c.own})
 		in.Variables["private_mtu"] = "1450"
-		before, err := cache.Render(in)
-		if err != nil {
-			t.Fatal(err)
-		}
-		added, err := CloudNetworkPatches(in, before, "86:00:00:00:00:07", c.subnet)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, p := range added {
-			in.Patches = append(in.Patches, Patch{p.Name, p.Text})
-		}
-		after, err := cache.Render(in)
-		if err != nil {
-			t.Fatal(err)
-		}
-
-		config, err := loadConfig(after)
-		if err != nil {
-			t.Fatal(err)
-		}
+		config := renderWithAdded(t, cache, in, func(before []byte) ([]fleet.Patch, error) {
+			return CloudNetworkPatches(in, before, "86:00:00:00:00:07", c.subnet)
+		})
 		var cards, etcd []string
 		for _, d := range config.Machine().Network().Devices() {
 			cards = append(cards, fmt.Sprintf("%s with DHCP %v and MTU %d", d.Selector().HardwareAddress(), d.DHCP(), d.MTU()))
@@ -75,25 +60,9 @@ func TestFlannelUsesTheNetworkUnlessTheUserChoseOtherwise(t *testing.T) {
 		{newerTalos, document + "extraArgs: [--iface=eth0]", "[--iface=eth0]"},
 	} {
 		in := newInput(t, c.talos, DefaultKubernetesFor(c.talos), fleet.ControlPlane, Patch{"own", c.own})
-		before, err := cache.Render(in)
-		if err != nil {
-			t.Fatal(err)
-		}
-		added, err := FlannelPatches(in, before, netip.MustParsePrefix("10.1.0.0/16"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, p := range added {
-			in.Patches = append(in.Patches, Patch{p.Name, p.Text})
-		}
-		after, err := cache.Render(in)
-		if err != nil {
-			t.Fatal(err)
-		}
-		config, err := loadConfig(after)
-		if err != nil {
-			t.Fatal(err)
-		}
+		config := renderWithAdded(t, cache, in, func(before []byte) ([]fleet.Patch, error) {
+			return FlannelPatches(in, before, netip.MustParsePrefix("10.1.0.0/16"))
+		})
 
 		got := "no Flannel"
 		if flannel := config.K8sFlannelCNIConfig(); flannel != nil {
@@ -103,4 +72,26 @@ func TestFlannelUsesTheNetworkUnlessTheUserChoseOtherwise(t *testing.T) {
 			t.Errorf("Talos %s with %q: got %s, want %s", c.talos, c.own, got, c.want)
 		}
 	}
+}
+
+// renderWithAdded renders in, and then again with the patches that derive returns for the first result.
+func renderWithAdded(t *testing.T, cache *Cache, in Input, derive func([]byte) ([]fleet.Patch, error)) config.Provider {
+	t.Helper()
+	check := func(err error) {
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	before, err := cache.Render(in)
+	check(err)
+	added, err := derive(before)
+	check(err)
+	for _, p := range added {
+		in.Patches = append(in.Patches, Patch{p.Name, p.Text})
+	}
+	after, err := cache.Render(in)
+	check(err)
+	loaded, err := loadConfig(after)
+	check(err)
+	return loaded
 }
