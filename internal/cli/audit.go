@@ -185,8 +185,11 @@ func (f *auditFlags) filter(now time.Time) (filter client.AuditFilter, err error
 	return filter, err
 }
 
-// parsePastTime is parseTimeFlag with the exit code that audit was released with.
+// parsePastTime is parseTimeFlag as audit was released: with negative durations, and another exit code.
 func parsePastTime(flag, text string, now time.Time) (time.Time, error) {
+	if age, err := fleet.ParseSpan(text); err == nil {
+		return now.Add(-age), nil
+	}
 	at, err := parseTimeFlag(flag, text, now)
 	if usage, ok := errors.AsType[*term.UsageError](err); ok {
 		return at, fleet.Errorf(fleet.Invalid, "%s", usage.Text).WithHint("%s", usage.Hint)
