@@ -131,6 +131,9 @@ func clusterOffers(subject Subject) (all []offer) {
 		if v.Kind == verb.DestroyCluster.Kind {
 			applies = runs || subject.HasOrder
 		}
+		if v.Kind == verb.LoadBalance.Kind {
+			applies = runs && c.Endpoint != c.Cloud.Balancer.Endpoint
+		}
 		all = append(all, offer{verbAction(v, c.ID, c.Name), applies})
 	}
 	// Menus start with the upgrades, which the registry lists after the other roll-outs.

@@ -76,3 +76,14 @@ func TestRemedyActionPrefillsTheAdvisedOptions(t *testing.T) {
 		}
 	}
 }
+
+func TestALoadBalancerIsOfferedUntilItIsTheEndpoint(t *testing.T) {
+	c := fleet.Cluster{ID: "c1", Name: "prod", Endpoint: "https://192.0.2.1:6443", BootstrappedAt: time.Now()}
+	isOffer := func(a Action) bool { return a.Label == "Add API load balancer…" }
+	for balancer, want := range map[string]bool{"": true, "https://192.0.2.2:6443": true, c.Endpoint: false} {
+		c.Cloud.Balancer.Endpoint = balancer
+		if got := slices.ContainsFunc(Actions(t.Context(), Subject{Cluster: &c}), isOffer); got != want {
+			t.Errorf("with the load balancer %q, offered is %t", balancer, got)
+		}
+	}
+}
