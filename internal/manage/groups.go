@@ -21,7 +21,12 @@ func (m *Manager) PreviewWorkerGroup(ctx context.Context, clusterRef, name strin
 	if err != nil {
 		return client.WorkerGroupPlan{}, err
 	}
-	return p.describe(), nil
+	plan := p.describe()
+	required, err := m.Store.RequiresApproval(ctx, p.cluster.ID)
+	if required && p.removesServers() {
+		plan.Does = append(plan.Does, "This requires a second user's approval. Repeat the change once it is approved.")
+	}
+	return plan, err
 }
 
 // SetWorkerGroup creates, changes or ends a group. The request must have the sum and the names of its preview. This only saves what
@@ -196,7 +201,11 @@ func (p *groupPlan) removesServers() bool {
 }
 
 func (p *groupPlan) describeRemovals() string {
-	return "removing " + strings.Join(append(p.consent().Remove, memberNames(p.rolled)...), ", ") + " from " + p.title()
+	text := "removing " + strings.Join(append(p.consent().Remove, memberNames(p.rolled)...), ", ") + " from " + p.title()
+	if len(p.rolled) > 0 {
+		text += ", in a roll to " + p.group.Type
+	}
+	return text
 }
 
 // write saves the plan. The error is store.ErrStale if the group has changed since.

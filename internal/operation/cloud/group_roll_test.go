@@ -166,6 +166,9 @@ func TestARollNeedsConsentAndDoesNotSurviveARestore(t *testing.T) {
 		id := l.ClusterRecord(t).ID
 		l.must(nil, l.Store.Edit(ctx, "", nil, func(e *store.Edit) error { return e.RequireApproval(ctx, id, true) }))
 		wantRefusal("approval", "81.98", "prod-worker-1", "prod-worker-2")
+		plan, err := l.Manager.PreviewWorkerGroup(ctx, "prod", "", client.WorkerGroupChange{Roll: true})
+		l.must(nil, err)
+		l.wantPlan(plan, "requires a second user's approval")
 
 		advanceProvider(t, l.Lab)
 		l.must(nil, l.Ops.SyncRevision(ctx, l.Server(t, "prod-worker-1").AccountID))
