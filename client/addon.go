@@ -28,6 +28,7 @@ const (
 	AddonInstalled = "installed"
 	AddonFailed    = "failed"
 	AddonRemoving  = "removing"
+	AddonDetached  = "detached" // handed over to another tool
 )
 
 // AddonSource identifies a Helm chart and its target namespace.
@@ -43,13 +44,16 @@ type Addon struct {
 	Name string `json:"name" doc:"also the name of its Helm release"`
 	AddonSource
 	Description string   `json:"description,omitempty"`
-	State       string   `json:"state" enum:"available,pending,installed,failed,removing"`
+	State       string   `json:"state" enum:"available,pending,installed,failed,removing,detached"`
 	Recommended string   `json:"recommended,omitempty" doc:"a newer version that this manager proposes"`
 	HoldsToken  bool     `json:"holdsToken,omitempty" doc:"it uses the Hetzner API token"`
 	Values      string   `json:"values,omitempty" doc:"your values, as YAML; requires permission to read secrets"`
 	Problems    []string `json:"problems,omitempty" doc:"why it failed or is unhealthy"`
 	Warnings    []string `json:"warnings,omitempty"`
 }
+
+// IsManaged reports whether the manager applies the add-on. Otherwise it can be installed.
+func (a Addon) IsManaged() bool { return a.State != AddonAvailable && a.State != AddonDetached }
 
 // TokenConsent allows storing a Hetzner API token in a cluster.
 type TokenConsent struct {

@@ -60,7 +60,7 @@ func addonNames(action string) partLister {
 	return func(ctx context.Context, c *client.Client, cluster string) (names []string, err error) {
 		l, err := c.Addons(ctx, cluster)
 		for _, a := range l.Items {
-			if (a.State == client.AddonAvailable) == (action == client.AddonInstall) {
+			if a.IsManaged() != (action == client.AddonInstall) {
 				names = append(names, a.Name)
 			}
 		}

@@ -166,10 +166,7 @@ const addonReadyTimeout = 5 * time.Minute
 
 // awaitReady updates an add-on until its workloads are ready, or it is removed.
 func (a *addonChange) awaitReady(ctx context.Context, c *client.Client, cluster string, current *client.Addon) error {
-	name, want := current.Name, client.AddonInstalled
-	if a.change.Action == client.AddonRemove {
-		want = client.AddonAvailable
-	}
+	name := current.Name
 	for shown := ""; ; {
 		l, err := c.Addons(ctx, cluster)
 		if err != nil {
@@ -180,9 +177,13 @@ func (a *addonChange) awaitReady(ctx context.Context, c *client.Client, cluster 
 			*current = l.Items[i]
 		}
 
+		isDone := current.State == client.AddonInstalled && len(current.Problems) == 0
+		if addon.EndsManagement(a.change.Action) {
+			isDone = !current.IsManaged()
+		}
 		timedOut := time.Since(a.wait.since) > a.wait.timeout
 		switch cause := cmp.Or(strings.Join(current.Problems, "; "), "it is "+current.State); {
-		case current.State == want && len(current.Problems) == 0:
+		case isDone:
 			return nil
 		case current.State == client.AddonFailed, timedOut:
 			return fleet.Errorf(fleet.Unavailable, "add-on %s is not ready: %s", name, cause).

@@ -19,10 +19,11 @@ func (m *Manager) Addons(ctx context.Context, clusterRef string) (list []client.
 	if err != nil {
 		return nil, err
 	}
-	all, err := m.Store.Addons(ctx, c.ID)
+	all, err := m.Store.AllAddons(ctx, c.ID)
 	if err != nil {
 		return nil, err
 	}
+	all = slices.DeleteFunc(all, func(a fleet.Addon) bool { return a.State == fleet.AddonRemoved })
 	for _, b := range addon.Builtins() {
 		isListed := slices.ContainsFunc(all, func(a fleet.Addon) bool { return a.Name == b.Name })
 		if !isListed && (!b.IsCNI || c.BootstrappedAt.IsZero()) {
@@ -36,6 +37,11 @@ func (m *Manager) Addons(ctx context.Context, clusterRef string) (list []client.
 	problems, checkErr := m.Hooks.AddonProblems(ctx, c)
 	for _, a := range all {
 		out := describeAddon(ctx, a)
+		if a.State == fleet.AddonDetached { // its new owner may run another version or token
+			out.Recommended, out.Warnings, out.Problems = "", nil, nil
+			list = append(list, out)
+			continue
+		}
 		if a.State == fleet.AddonInstalled {
 			out.Problems = problems[a.Name]
 			if checkErr != nil {
@@ -92,7 +98,7 @@ func describeAddon(ctx context.Context, a fleet.Addon) client.Addon {
 		State: client.AddonAvailable, HoldsToken: b.HoldsToken,
 		Recommended: b.Recommended(a.Version), Warnings: b.Warnings(a.Version),
 	}
-	if a.IsManaged() {
+	if a.IsManaged() || a.State == fleet.AddonDetached {
 		out.State = string(a.State)
 	}
 	if a.Error != "" {

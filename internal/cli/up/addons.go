@@ -17,7 +17,7 @@ func (u *upRun) savedAddons(ctx context.Context) ([]client.Addon, error) {
 	}
 	all, err := u.client.Addons(ctx, u.cluster.ID)
 	return lists.Filter(all.Items, func(a client.Addon) bool {
-		return a.State != client.AddonAvailable && a.State != client.AddonRemoving
+		return a.IsManaged() && a.State != client.AddonRemoving
 	}), err
 }
 

@@ -49,7 +49,13 @@ func TestAnAddonIsSavedOnlyAsItsPreviewShowedIt(t *testing.T) {
 	l.get(t, list.linkWithText(t, "Remove…"), http.StatusOK).assertText(t, "- Deployment kube-system/metrics-server")
 	p = l.get(t, list.linkWithText(t, "Detach…"), http.StatusOK)
 	p.assertText(t, "replicas: 3", "--take-ownership")
-	l.submit(t, p, post, nil, http.StatusOK).assertNoText(t, "Remove…")
+	list = l.submit(t, p, post, nil, http.StatusOK)
+	list.assertNoText(t, "Remove…")
+	l.get(t, tab, http.StatusOK).assertText(t, "3.13.1 Detached")
+
+	p = l.get(t, post+"?name=metrics-server", http.StatusOK)
+	p.assertText(t, "replicas: 3")
+	l.submit(t, p, post, nil, http.StatusOK).assertText(t, "No Kubernetes object changes")
 }
 
 func TestAnAddonsTokenNeedsConsentAndIsNotStoredWithTheForm(t *testing.T) {

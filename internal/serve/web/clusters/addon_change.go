@@ -30,7 +30,7 @@ func readAddonChange(fields url.Values) (name string, change client.AddonChange)
 	change.Action = cmp.Or(text("do"), client.AddonInstall)
 	change.Repository, change.Chart = text("repository"), text("chart")
 	change.Version, change.Namespace = text("version"), text("namespace")
-	if text("values") != "" || change.Action == client.AddonUpgrade && fields.Has("values") {
+	if fields.Has("values") {
 		change.Values = new(string(incoming.Normalize([]byte(fields.Get("values")))))
 	}
 	return text("name"), change

@@ -64,7 +64,7 @@ func addonActions(ctx context.Context, clusterID string, a client.Addon) []strin
 	switch {
 	case !page.May(ctx, "change-addon", clusterID):
 		return nil
-	case a.State == client.AddonAvailable:
+	case !a.IsManaged():
 		return []string{client.AddonInstall}
 	case a.State == client.AddonRemoving:
 		return []string{client.AddonDetach, client.AddonRemove}
