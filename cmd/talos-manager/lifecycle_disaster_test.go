@@ -34,6 +34,7 @@ func (c *clusterModel) recoverFromDisaster() {
 	id, talos := fmt.Sprint(c.rand.Uint32()), c.nodes()[0].Talos
 	c.cli("cluster", "firewall", c.name, "on", "--manager", c.managerAddress().String(), "--yes", "--wait")
 	c.backUp(id)
+	lost := strings.Fields(c.kubectl("get", "nodes", "-o", "name"))
 
 	c.useEmptyDatabase()
 	c.powerOff(c.dedicated)
@@ -56,6 +57,7 @@ func (c *clusterModel) recoverFromDisaster() {
 	c.change(c.allNodes("the firewall", blocksByDefault), "server", "install", c.dedicated.Name, "--wipe", "--wait")
 	c.cli("cluster", "kubeconfig", c.name, "--merge", "--force")
 	c.restoreEtcd(id)
+	c.kubectl(append([]string{"delete", "--wait=false"}, lost...)...)
 }
 
 // managerAddress returns the address at which servers see the manager.

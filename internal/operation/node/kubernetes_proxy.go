@@ -44,7 +44,8 @@ func (o *Operations) upgradeKubeProxy(ctx context.Context, run *workflow.Run) er
 	return o.WaitAtMost(fmt.Sprintf("kube-proxy %s to run on all nodes: %s left", u.To, fleet.FormatCount(left, "node")),
 		proxyPollInterval, proxyRolloutTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeNotReady}).
-		WithHint("see why: %s. When it is healthy: %s", fleet.ExternalCommand("kubectl -n kube-system describe daemonset kube-proxy"), operation.RetryCommand(run))
+		WithHint("see why: %s. If a node no longer exists, delete it from Kubernetes. Then: %s",
+			fleet.ExternalCommand("kubectl -n kube-system get pods -l k8s-app=kube-proxy -o wide"), operation.RetryCommand(run))
 }
 
 // kubeProxyImage returns the image for a Kubernetes version, or "" if kube-proxy is disabled.
