@@ -56,7 +56,7 @@ func newAssets() Assets {
 	for _, name := range []string{
 		"tokens.css", "base.css", "parts.css", "frame.css", "servers.css", "server.css", "install.css", "operation.css", "cluster.css", "configs.css",
 		"gallery.css", "overview.css", "tables.css", "lists.css", "cause.css", "action.css", "checklist.css", "backups.css", "strip.css", "firewall.css",
-		"cloud.css",
+		"cloud.css", "usage.css",
 	} {
 		a.Styles = append(a.Styles, a.hashedURL(name))
 	}

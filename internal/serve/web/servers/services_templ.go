@@ -48,7 +48,7 @@ func nodeDetails(d servicesData) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			for _, section := range nodeSections() {
-				templ_7745c5c3_Err = chipLink(section.Name, d.sectionURL(section.Value), section.Value == d.Section).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.ChipLink(section.Name, d.sectionURL(section.Value), section.Value == d.Section).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
