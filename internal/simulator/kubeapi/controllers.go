@@ -64,7 +64,6 @@ func (c *cluster) reconcileOnce(ticked bool) {
 	c.schedulePods()
 	c.syncEndpointSlices()
 	c.syncBudgets()
-	c.syncNodeMetrics()
 	c.syncVolumeAttachments(ticked)
 	c.issueCertificates()
 }

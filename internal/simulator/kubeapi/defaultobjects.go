@@ -83,7 +83,8 @@ func newSystemDaemonSet(name, image string) *appsv1.DaemonSet {
 	return &appsv1.DaemonSet{ObjectMeta: meta, Spec: appsv1.DaemonSetSpec{Selector: selector, Template: corev1.PodTemplateSpec{
 		ObjectMeta: metav1.ObjectMeta{Labels: podLabels},
 		Spec: corev1.PodSpec{
-			HostNetwork: true, PriorityClassName: "system-node-critical", Containers: []corev1.Container{{Name: name, Image: image}},
+			HostNetwork: true, PriorityClassName: "system-node-critical",
+			Containers:  []corev1.Container{{Name: name, Image: image, Resources: systemResources(name)}},
 			Tolerations: []corev1.Toleration{{Operator: corev1.TolerationOpExists}},
 		},
 	}}}
@@ -96,7 +97,9 @@ func newCoreDNSDeployment() *appsv1.Deployment {
 		ObjectMeta: metav1.ObjectMeta{Labels: podLabels},
 		Spec: corev1.PodSpec{
 			PriorityClassName: "system-cluster-critical",
-			Containers:        []corev1.Container{{Name: "coredns", Image: "registry.k8s.io/coredns/coredns:v1.14.2"}},
+			Containers: []corev1.Container{{
+				Name: "coredns", Image: "registry.k8s.io/coredns/coredns:v1.14.2", Resources: systemResources("coredns"),
+			}},
 			Tolerations: []corev1.Toleration{
 				{Key: labelControlPlane, Operator: corev1.TolerationOpExists, Effect: corev1.TaintEffectNoSchedule},
 				{Key: taintUninitialized, Operator: corev1.TolerationOpExists, Effect: corev1.TaintEffectNoSchedule},

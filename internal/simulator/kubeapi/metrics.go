@@ -55,7 +55,7 @@ func (u *nodeUsage) DeepCopyObject() runtime.Object {
 	return &nodeUsage{TypeMeta: u.TypeMeta, ObjectMeta: *u.DeepCopy(), Usage: maps.Clone(u.Usage)}
 }
 
-// syncNodeMetrics publishes an invented usage for each Ready node, while metrics-server runs.
+// syncNodeMetrics publishes the load of each Ready node, while metrics-server runs. It runs before each read.
 func (c *cluster) syncNodeMetrics() {
 	isServer := func(p *corev1.Pod) bool {
 		return isPodReady(p) && p.Labels["app.kubernetes.io/name"] == "metrics-server"
@@ -71,12 +71,19 @@ func (c *cluster) syncNodeMetrics() {
 		return
 	}
 	for _, n := range listTyped[*corev1.Node](c, nodes, "") {
-		if isNodeReady(n) && c.getStored(nodeMetrics, "", n.Name) == nil {
-			load := len(c.podsOnNode(n.Name))
-			c.create(nodeMetrics, &nodeUsage{
-				ObjectMeta: metav1.ObjectMeta{Name: n.Name, Labels: maps.Clone(n.Labels)},
-				Usage:      map[string]string{"cpu": fmt.Sprint(20+15*load, "m"), "memory": fmt.Sprint(300+90*load, "Mi")},
-			})
+		kl := c.findKubelet(n.Name)
+		if !isNodeReady(n) || kl == nil || kl.conf.Load == nil {
+			continue
 		}
+		load := kl.conf.Load.Read()
+		usage := map[string]string{
+			"cpu": fmt.Sprintf("%.0fn", load.Cores*1e9), "memory": fmt.Sprint(load.MemoryBytes>>10, "Ki"),
+		}
+		if old, ok := getTyped[*nodeUsage](c, nodeMetrics, "", n.Name); ok {
+			updateTyped(c, nodeMetrics, old, func(u *nodeUsage) { u.Usage = usage })
+			continue
+		}
+		meta := metav1.ObjectMeta{Name: n.Name, Labels: maps.Clone(n.Labels)}
+		c.create(nodeMetrics, &nodeUsage{ObjectMeta: meta, Usage: usage})
 	}
 }

@@ -83,6 +83,7 @@ func (kl *kubelet) syncPods() {
 		kl.syncMirrorPods(node)
 	}
 	all := kl.podsOnNode(kl.conf.Node)
+	kl.updateLoad(all)
 	taken := map[string]bool{}
 	for _, p := range all {
 		taken[p.Status.PodIP] = true
@@ -294,6 +295,7 @@ func (kl *kubelet) newMirrorPod(node *corev1.Node, component, version, secretsVe
 			Containers: []corev1.Container{{
 				Name: component, Image: fmt.Sprintf("registry.k8s.io/%s:%s", component, version),
 				Command: []string{"/usr/local/bin/" + component}, ImagePullPolicy: corev1.PullIfNotPresent,
+				Resources: systemResources(component),
 			}},
 			Tolerations: []corev1.Toleration{{Operator: corev1.TolerationOpExists, Effect: corev1.TaintEffectNoExecute}},
 		},

@@ -100,6 +100,9 @@ func (s *apiServer) serveVerb(w http.ResponseWriter, q *request) error {
 	if q.review != nil {
 		return s.serveReview(w, q)
 	}
+	if q.res == nodeMetrics {
+		s.syncNodeMetrics()
+	}
 	switch q.verb {
 	case "get":
 		return s.serveGet(w, q)

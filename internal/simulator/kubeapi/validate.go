@@ -102,6 +102,8 @@ func (q *request) setDefaults(obj object) {
 
 // setPodDefaults fills in a pod's defaults, including the five-minute toleration of broken nodes (DefaultTolerationSeconds).
 func setPodDefaults(p *corev1.Pod) {
+	setRequestDefaults(p.Spec.InitContainers)
+	setRequestDefaults(p.Spec.Containers)
 	if p.Spec.RestartPolicy == "" {
 		p.Spec.RestartPolicy = corev1.RestartPolicyAlways
 	}

@@ -9,7 +9,6 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/util/rand"
 )
 
@@ -50,7 +49,7 @@ func (c *cluster) syncDaemonSet(d *appsv1.DaemonSet, t corev1.PodTemplateSpec, h
 	var s appsv1.DaemonSetStatus
 	for _, n := range listTyped[*corev1.Node](c, nodes, "") {
 		p := have[n.Name]
-		if !podFitsNode(&corev1.Pod{Spec: t.Spec}, n) {
+		if placementObstacle(&corev1.Pod{Spec: t.Spec}, n) != "" {
 			if p != nil {
 				c.deleteGracefully(pods, p, nil)
 			}
@@ -156,8 +155,12 @@ func (c *cluster) syncReplicaSets() {
 		}
 
 		for len(owned) > want {
-			c.deleteGracefully(pods, owned[len(owned)-1], nil)
-			owned = owned[:len(owned)-1]
+			i := slices.IndexFunc(owned, needsNode) // unscheduled pods go first
+			if i < 0 {
+				i = len(owned) - 1
+			}
+			c.deleteGracefully(pods, owned[i], nil)
+			owned = slices.Delete(owned, i, i+1)
 		}
 		ready := int32(0)
 		for _, p := range owned {
@@ -173,43 +176,4 @@ func (c *cluster) syncReplicaSets() {
 			}
 		})
 	}
-}
-
-// schedulePods assigns each pending pod to the eligible node with the fewest pods.
-func (c *cluster) schedulePods() {
-	var load map[string]int
-	for _, p := range listTyped[*corev1.Pod](c, pods, "") {
-		if p.Spec.NodeName != "" || p.DeletionTimestamp != nil || isPodFinished(p) {
-			continue
-		}
-		if load == nil {
-			load = map[string]int{}
-			for _, other := range listTyped[*corev1.Pod](c, pods, "") {
-				load[other.Spec.NodeName]++
-			}
-		}
-		fitting := slices.DeleteFunc(listTyped[*corev1.Node](c, nodes, ""), func(n *corev1.Node) bool {
-			return !isNodeReady(n) || !podFitsNode(p, n) || !c.canMountCloudVolumes(p, n)
-		})
-		if len(fitting) == 0 {
-			continue
-		}
-		best := slices.MinFunc(fitting, func(a, b *corev1.Node) int { return load[a.Name] - load[b.Name] })
-		load[best.Name]++
-		updateTyped(c, pods, p, func(p *corev1.Pod) { p.Spec.NodeName = best.Name })
-	}
-}
-
-// podFitsNode reports whether a pod's node selector and tolerations allow the node.
-func podFitsNode(p *corev1.Pod, n *corev1.Node) bool {
-	if !labels.SelectorFromSet(p.Spec.NodeSelector).Matches(labels.Set(n.Labels)) {
-		return false
-	}
-	for i := range n.Spec.Taints {
-		t := &n.Spec.Taints[i]
-		if t.Effect != corev1.TaintEffectPreferNoSchedule && !podTolerates(p, t) {
-			return false
-		}
-	}
-	return true
 }

@@ -176,7 +176,7 @@ func (k *kubeRuntime) prepareKubeletStart(key string) world.Kubelet {
 		Node: k.nodeName(), BootID: n.bootID, Version: k.recordKubeletStart(), StaticPods: k.currentImages, SecretsVersion: k.staticPods.secretsVersion, TalosVersion: n.bootInfo.Version, Arch: n.machine.Arch,
 		ControlPlane: n.isControlPlane(), Addresses: n.kubeletAddresses(), Cores: n.machine.Cores, MemoryBytes: n.machine.MemoryBytes,
 		IssuerCA: k.kubeletIssuerCA(), JoinLabels: n.joinLabels(), JoinTaints: n.joinTaints(),
-		HostAddresses: n.machine.Addresses(),
+		HostAddresses: n.machine.Addresses(), Load: n.api.server.Load,
 		CanReachAPI: func() bool {
 			other, currentKey := n.env.Clusters.findAPIServer(n)
 			return other != nil && currentKey == key

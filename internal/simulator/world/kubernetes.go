@@ -74,6 +74,7 @@ type Kubelet struct {
 	JoinTaints     []Taint
 	Cores          int
 	MemoryBytes    int64
+	Load           *Load // follows the running pods; nil: the node has no metrics
 	CanReachAPI    func() bool
 	IsIsolated     func() bool              // it cannot reach the network of the other nodes; may be nil
 	FlannelAddress func() netip.Addr        // where Flannel's tunnel ends; nil: it does not run

@@ -213,14 +213,27 @@ func (h *Host) Mounts(context.Context, *emptypb.Empty) (*machine.MountsResponse,
 	}
 	if d := h.options.Machine.Disk(callOrZero(h.options.SystemDisk)); d != nil && !callOrZero(h.options.Maintenance) {
 		size := uint64(d.SizeBytes) - min(uint64(d.SizeBytes), 3<<30) // minus the small partitions
-		used := size / 16
-		if p := uint64(h.options.Machine.CurrentFaults().DiskUsedPercent); p > 0 {
-			used = size / 100 * p
-		}
+		used := h.dataBytes(size)
+		// Recorded: a mount that another one covers reports the figures of the upper one. So do the overlays.
+		all = append(all, &machine.MountStat{Filesystem: "tmpfs", Size: size, Available: size - used, MountedOn: "/var"})
 		for _, mountPoint := range []string{"/var", "/etc/cni", "/etc/kubernetes", "/usr/libexec/kubernetes", "/opt"} {
 			all = append(all, &machine.MountStat{Filesystem: "/dev/" + partitionName(d.Name, 6), Size: size, Available: size - used, MountedOn: mountPoint})
 		}
 		all = append(all, &machine.MountStat{Filesystem: "/dev/" + partitionName(d.Name, 5), Size: 96 << 20, Available: 90 << 20, MountedOn: "/system/state"})
+		all = append(all, &machine.MountStat{
+			Filesystem: "overlay", Size: size, Available: size - used,
+			MountedOn: "/run/containerd/io.containerd.runtime.v2.task/system/kubelet/rootfs",
+		})
 	}
 	return &machine.MountsResponse{Messages: []*machine.Mounts{{Stats: all}}}, nil
+}
+
+// dataBytes returns the used space of a data partition.
+func (h *Host) dataBytes(size uint64) uint64 {
+	faults := h.options.Machine.CurrentFaults()
+	used := size/16 + uint64(h.Load.Read().ImageBytes)
+	if faults.DiskUsedPercent > 0 {
+		used = size / 100 * uint64(faults.DiskUsedPercent)
+	}
+	return min(size, used+faults.DiskGrowth.Bytes(size))
 }

@@ -2,8 +2,8 @@
 // disks, clock and images. It is read-only, except for images and wiping unused disks. Methods that change a node (sequences,
 // services, etcd, configuration) belong to the node, which embeds a Host.
 //
-// Figures that nothing depends on (CPU ticks, interrupt counters) are invented but stable. Values that identify the machine
-// (memory, cores, disks, links, boot time) come from its world.Machine.
+// Figures that nothing depends on (interrupt counters) are invented but stable. Values that identify the machine
+// (memory, cores, disks, links, boot time) come from its world.Machine, and their usage from a world.Load.
 package host
 
 import (
@@ -92,6 +92,7 @@ type Container struct {
 // node overrides them.
 type Host struct {
 	machine.UnimplementedMachineServiceServer
+	Load    *world.Load
 	options Options
 	images  *imageStore
 }
@@ -106,7 +107,7 @@ func New(o Options) *Host {
 	if o.Dmesg == nil {
 		o.Dmesg = NewDmesg()
 	}
-	h := &Host{options: o}
+	h := &Host{Load: world.NewLoad(o.Machine, o.BootedAt), options: o}
 	h.images = newImageStore(h)
 	return h
 }

@@ -55,12 +55,13 @@ func (h *Host) etcFiles() []File {
 }
 
 func (h *Host) procFiles() []File {
-	kib := h.options.Machine.MemoryBytes >> 10
+	total, free, available := h.memoryKiB()
+	load := h.loadAverage()
 	files := []File{
 		textFile("/proc/cmdline", "%s\n", h.options.Cmdline),
 		textFile("/proc/version", "Linux version %s #1 SMP PREEMPT_DYNAMIC\n", h.options.Kernel),
-		textFile("/proc/meminfo", "MemTotal:       %8d kB\nMemFree:        %8d kB\nMemAvailable:   %8d kB\n", kib, kib*3/4, kib*7/8),
-		textFile("/proc/loadavg", "0.57 0.59 1.36 1/521 2048\n"),
+		textFile("/proc/meminfo", "MemTotal:       %8d kB\nMemFree:        %8d kB\nMemAvailable:   %8d kB\n", total, free, available),
+		textFile("/proc/loadavg", "%.2f %.2f %.2f 1/521 2048\n", load.Load1, load.Load5, load.Load15),
 		textFile("/proc/uptime", "%.2f 0.00\n", time.Since(h.options.BootedAt).Seconds()),
 		textFile("/proc/mounts", "/dev/loop0 / squashfs ro,relatime 0 0\n"),
 		textFile("/proc/modules", ""),

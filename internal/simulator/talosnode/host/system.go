@@ -13,12 +13,12 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// Memory returns figures in KiB. Usage is a fixed share of the machine's memory.
+// Memory returns figures in KiB. The page cache takes a third of the available memory.
 func (h *Host) Memory(context.Context, *emptypb.Empty) (*machine.MemoryResponse, error) {
-	total := uint64(h.options.Machine.MemoryBytes) >> 10
+	total, free, available := h.memoryKiB()
 	fraction := func(n uint64) uint64 { return max(1, total/n) }
 	m := &machine.MemInfo{
-		Memtotal: total, Memfree: total - fraction(3), Memavailable: total - fraction(8), Buffers: fraction(256), Cached: fraction(5),
+		Memtotal: total, Memfree: free, Memavailable: available, Buffers: fraction(256), Cached: available - free,
 		Active: fraction(9), Inactive: fraction(6), Activeanon: fraction(4096), Inactiveanon: fraction(14), Activefile: fraction(9), Inactivefile: fraction(10),
 		Unevictable: fraction(1700), Mlocked: fraction(1800), Dirty: fraction(20000), Anonpages: fraction(14), Mapped: fraction(19), Shmem: fraction(1900),
 		Slab: fraction(14), Sreclaimable: fraction(15), Sunreclaim: fraction(177), Kernelstack: fraction(1700), Pagetables: fraction(1100),
@@ -28,15 +28,23 @@ func (h *Host) Memory(context.Context, *emptypb.Empty) (*machine.MemoryResponse,
 	return &machine.MemoryResponse{Messages: []*machine.Memory{{Meminfo: m}}}, nil
 }
 
+func (h *Host) memoryKiB() (total, free, available uint64) {
+	total = uint64(h.options.Machine.MemoryBytes) >> 10
+	available = total - uint64(h.Load.Read().MemoryBytes)>>10
+	return total, available * 2 / 3, available
+}
+
 func (h *Host) uptimeSeconds() float64 { return max(1, time.Since(h.options.BootedAt).Seconds()) }
 
-// SystemStat returns /proc/stat for a machine that is 90% idle.
+// SystemStat returns /proc/stat. CPU times are seconds since the boot. Guest is a part of User.
 func (h *Host) SystemStat(context.Context, *emptypb.Empty) (*machine.SystemStatResponse, error) {
-	uptime, cores := h.uptimeSeconds(), float64(h.options.Machine.Cores)
+	uptime, cores, usage := h.uptimeSeconds(), float64(h.options.Machine.Cores), h.Load.Read()
 	cpuStat := func(n float64) *machine.CPUStat {
+		busy := usage.BusySeconds * n / cores
+		idle := usage.Uptime*n - busy
 		return &machine.CPUStat{
-			User: uptime * n * .05, Nice: uptime * n * .001, System: uptime * n * .03, Idle: uptime * n * .9, Iowait: uptime * n * .01,
-			SoftIrq: uptime * n * .005, Steal: uptime * n * .001, Guest: uptime * n * .0001,
+			User: busy * .75, Nice: busy * .03, System: busy * .19, SoftIrq: busy * .01, Steal: busy * .02,
+			Guest: busy * .001, Idle: idle * .99, Iowait: idle * .01,
 		}
 	}
 	s := &machine.SystemStat{
@@ -79,18 +87,27 @@ func (h *Host) CPUFreqStats(context.Context, *emptypb.Empty) (*machine.CPUFreqSt
 	return &machine.CPUFreqStatsResponse{Messages: []*machine.CPUsFreqStats{all}}, nil
 }
 
-// LoadAvg returns a fixed, low load.
+// LoadAvg returns the busy cores: now, and on average since the boot.
 func (h *Host) LoadAvg(context.Context, *emptypb.Empty) (*machine.LoadAvgResponse, error) {
-	return &machine.LoadAvgResponse{Messages: []*machine.LoadAvg{{Load1: .57, Load5: .59, Load15: 1.36}}}, nil
+	return &machine.LoadAvgResponse{Messages: []*machine.LoadAvg{h.loadAverage()}}, nil
 }
 
-// NetworkDeviceStats returns counters for lo and the links.
+func (h *Host) loadAverage() *machine.LoadAvg {
+	usage := h.Load.Read()
+	mean := usage.BusySeconds / max(1, usage.Uptime)
+	return &machine.LoadAvg{Load1: usage.Cores, Load5: (usage.Cores + mean) / 2, Load15: mean}
+}
+
+// NetworkDeviceStats returns counters for lo and the links. Traffic follows CPU time. The total includes lo.
 func (h *Host) NetworkDeviceStats(context.Context, *emptypb.Empty) (*machine.NetworkDeviceStatsResponse, error) {
 	s := &machine.NetworkDeviceStats{Total: &machine.NetDev{}}
 	names := append([]string{"lo"}, callOrZero(h.options.Links)...)
 	for i, name := range names {
-		packets := uint64(h.uptimeSeconds() * 100 / float64(i+1))
+		packets := 1 + uint64(h.Load.Read().BusySeconds*1500/float64(i+1))
 		d := &machine.NetDev{Name: name, RxBytes: packets * 1200, RxPackets: packets, TxBytes: packets * 760, TxPackets: packets}
+		if name == "lo" {
+			d.TxBytes = d.RxBytes
+		}
 		s.Devices = append(s.Devices, d)
 		s.Total.RxBytes += d.RxBytes
 		s.Total.RxPackets += d.RxPackets
