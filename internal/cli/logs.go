@@ -18,7 +18,8 @@ func (p *program) logsCommand() *cobra.Command {
 	cmd.Long = `Print the most recent node logs from the manager's log store: see "log search" and docs/guides/logs.md.
 
 With NODE and SERVICE, logs are read directly from the node, so no log store is needed unless you use a filter or an
-output format. As in talosctl, you can also select nodes with -n.`
+output format. If the manager stores no logs, SERVICE defaults to kubelet.
+As in talosctl, you can also select nodes with -n.`
 	cmd.Example = `  talos-manager logs --follow
   talos-manager logs worker-1 --since 1h
   talos-manager logs worker-1 kubelet --limit 20
@@ -45,18 +46,25 @@ output format. As in talosctl, you can also select nodes with -n.`
 			}
 		}
 
-		if services, _ := flags.GetStringSlice("service"); len(services) == 1 && !isFiltered && p.Output == "table" {
-			return p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-				nodes, _ := flags.GetStringSlice("nodes")
-				o := client.NodeLogOptions{Source: services[0]}
-				o.Last, _ = flags.GetInt("limit")
-				o.Follow, _ = flags.GetBool("follow")
-				return p.printLogs(ctx, c, nodes, o)
-			})(cmd, nil)
+		nodes, _ := flags.GetStringSlice("nodes")
+		canReadLive := len(nodes) > 0 && !isFiltered && p.Output == "table"
+		readLive := p.withClient(func(ctx context.Context, c *client.Client, services []string) error {
+			o := client.NodeLogOptions{Source: services[0]}
+			o.Last, _ = flags.GetInt("limit")
+			o.Follow, _ = flags.GetBool("follow")
+			return p.printLogs(ctx, c, nodes, o)
+		})
+		services, _ := flags.GetStringSlice("service")
+		if canReadLive && len(services) == 1 {
+			return readLive(cmd, services)
 		}
 
 		err := search(cmd, nil)
 		if e, ok := errors.AsType[*client.Error](err); ok && e.Kind == client.Conflict { // the manager stores no logs
+			if canReadLive && len(services) == 0 {
+				p.Notef("showing the kubelet log; for another, add a SERVICE such as kernel or etcd")
+				return readLive(cmd, []string{"kubelet"})
+			}
 			e.Hint += "; or read from a node: talos-manager logs NODE kubelet"
 		}
 		return err

@@ -86,4 +86,12 @@ func TestAClusterIsTakenOverByItsTalosconfigOnAPage(t *testing.T) {
 	for section, words := range map[string]string{"disks": "EPHEMERAL", "network": m.IPv4.String() + "/", "containers": "apid", "system": "kernel argument"} {
 		l.get(t, "/servers/home-1/services?ask=now&show="+section, http.StatusOK).assertText(t, words)
 	}
+	l.get(t, "/servers/home-1/services?ask=now&show=processes", http.StatusOK).assertText(t, "Load average")
+
+	// It sends no logs to the manager, so these come from the node.
+	waitForEvent(t, l.openStream(t, l.get(t, "/servers/home-1/logs", http.StatusOK)), "patch", "service[kubelet]")
+	for query, line := range map[string]string{"log=apid": "service[apid]", "show=kernel": "[talos]"} {
+		waitForEvent(t, l.openStream(t, l.get(t, "/servers/home-1/services?"+query, http.StatusOK)), "patch", line)
+	}
+	l.get(t, "/servers/home-1/logs?ask=now&log=nope", http.StatusOK).assertText(t, "has no log for", "apid")
 }

@@ -212,7 +212,7 @@ func TestSearchUnderstandsTheWordsThatPeopleUse(t *testing.T) {
 		"logs server-3":            node + "/logs",
 		"logs":                     "/logs",
 		"notifier":                 "/notifiers",
-		"pods server-3":            node + "/services",
+		"pods server-3":            node + "#usage",
 		"cost":                     "/accounts",
 		"sign":                     "/single-sign-on",
 	} {

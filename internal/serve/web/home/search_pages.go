@@ -105,7 +105,8 @@ func serverPageHits(v fleet.Server) []hit {
 	return []hit{
 		{Icon: "config", Title: "Machine config of " + v.Name, Href: base + "/config", Keywords: "patches variables yaml"},
 		{Icon: "server", Title: "Disks of " + v.Name, Href: base + "/disks", Keywords: "partitions volumes storage"},
-		{Icon: "server", Title: "Services of " + v.Name, Href: base + "/services", Keywords: "containers pods processes programs network cpu memory metrics"},
+		{Icon: "server", Title: "Services of " + v.Name, Href: base + "/services", Keywords: "containers processes programs network"},
+		{Icon: "server", Title: "Usage and pods of " + v.Name, Href: base + "#usage", Keywords: "cpu memory metrics"},
 		{Icon: "server", Title: "History of " + v.Name, Href: base + "/history", Keywords: "operations events"},
 	}
 }

@@ -105,6 +105,9 @@ func actionOfRemedy(remedy fleet.Remedy) (Action, bool) {
 	}
 
 	a := offers[i].Action
+	if command == "node logs" && len(remedy.Args) > 0 {
+		a.Href = WithQuery(a.Href, url.Values{"log": remedy.Args[:1]})
+	}
 	if command == "server install" && slices.Contains(remedy.Args, "--delivery") {
 		a.Title, a.Href = "Reinstall and push the config", WithQuery("/install/plan", url.Values{
 			"server": {remedy.Target}, "delivery": {string(fleet.Push)}, "staticNetwork": {TrueOrEmpty(slices.Contains(remedy.Args, "--static-network"))},

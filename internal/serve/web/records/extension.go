@@ -127,7 +127,7 @@ func (s *Site) ServerExtensionsPart(ctx context.Context, v fleet.Server, cluster
 		}
 		if v.Image.HasOwnExtension(e.ID()) {
 			for _, id := range e.Services {
-				row.Services = append(row.Services, page.Option{Value: "/servers/" + v.ID + "/services?log=" + url.QueryEscape(id), Name: id})
+				row.Services = append(row.Services, page.Option{Value: "/servers/" + v.ID + "/logs?log=" + url.QueryEscape(id), Name: id})
 			}
 		}
 		l.Rows = append(l.Rows, row)

@@ -50,7 +50,6 @@ type nodeLine struct {
 
 // logsFilter is the URL of the logs page, parsed.
 type logsFilter struct {
-	Path          string
 	Text          string
 	Regexp        bool
 	Node          string // server id, or the name of an unknown sender
@@ -63,14 +62,14 @@ type logsFilter struct {
 
 func parseLogsFilter(q url.Values) logsFilter {
 	return logsFilter{
-		Path: "/logs", Text: strings.TrimSpace(q.Get("text")), Regexp: q.Get("regexp") == "true", Node: q.Get("node"), Service: strings.TrimSpace(q.Get("service")), Level: q.Get("level"),
+		Text: strings.TrimSpace(q.Get("text")), Regexp: q.Get("regexp") == "true", Node: q.Get("node"), Service: strings.TrimSpace(q.Get("service")), Level: q.Get("level"),
 		From: q.Get("from"), To: q.Get("to"), Before: q.Get("before"), After: q.Get("after"), Newest: q.Get("newest") == "true",
 	}
 }
 
 // isFiltering reports whether the filter excludes any lines.
 func (f logsFilter) isFiltering() bool {
-	return f != logsFilter{Path: f.Path, Before: f.Before, After: f.After} && (f.Path == "/logs" || f != logsFilter{Path: f.Path, Node: f.Node, Before: f.Before, After: f.After})
+	return f != logsFilter{Before: f.Before, After: f.After}
 }
 
 func (f logsFilter) query() url.Values {
@@ -78,23 +77,18 @@ func (f logsFilter) query() url.Values {
 	for name, value := range map[string]string{
 		"text": f.Text, "regexp": page.TrueOrEmpty(f.Regexp), "node": f.Node, "service": f.Service, "level": f.Level, "from": f.From, "to": f.To, "before": f.Before, "after": f.After,
 	} {
-		if value != "" && (name != "node" || f.Path == "/logs") {
+		if value != "" {
 			q.Set(name, value)
 		}
 	}
 	return q
 }
 
-func (f logsFilter) pageURL() string {
-	if q := f.query(); len(q) > 0 {
-		return f.Path + "?" + q.Encode()
-	}
-	return f.Path
-}
+func (f logsFilter) pageURL() string { return page.WithQuery("/logs", f.query()) }
 
 // linesURL returns the URL that serves the bare lines, without a paging position.
 func (f logsFilter) linesURL() string {
-	f.Path, f.Before, f.After = "/logs", "", ""
+	f.Before, f.After = "", ""
 	return "/logs/lines?" + f.query().Encode()
 }
 
@@ -150,22 +144,7 @@ func (s *Site) LoadNodeLogsPage(r *http.Request) (page.View, error) {
 	return d.withLogExtras(v), err
 }
 
-// LoadServerLogsPage loads the logs of one node.
-func (s *Site) LoadServerLogsPage(r *http.Request) (page.View, error) {
-	header, err := s.loadServerHeader(r, logsTab)
-	if err != nil {
-		return page.View{}, err
-	}
-	f := parseLogsFilter(r.URL.Query())
-	f.Path, f.Node = header.href("/logs"), header.Server.ID
-	d, err := s.loadLogsData(r.Context(), f)
-	v := header.newView()
-	v.Address = f.pageURL()
-	v.Body = func([]fleet.LogLine) templ.Component { return serverLogsPage(header, d) }
-	return d.withLogExtras(v), err
-}
-
-// withLogExtras adds the script, commands and export that both log pages share.
+// withLogExtras adds the script, commands and export.
 func (d logsData) withLogExtras(v page.View) page.View {
 	v.Scripts, v.Commands = []string{"nodelogs.js"}, logsCommands(d)
 	v.Sheet = func() (page.Sheet, error) {
@@ -204,6 +183,9 @@ func (s *Site) loadLogsData(ctx context.Context, f logsFilter) (d logsData, err 
 	for _, n := range d.Status.Nodes {
 		id, name := logs.SplitNodeKey(n.Node)
 		d.Nodes = append(d.Nodes, page.Option{Value: cmp.Or(id, name), Name: cmp.Or(names[id], name)})
+	}
+	if page.OptionNames(d.Nodes)[f.Node] == "" { // it has sent nothing
+		d.Nodes = append(d.Nodes, page.Option{Value: f.Node, Name: d.nodeRef})
 	}
 	found, err := s.searchLogs(ctx, f, names)
 	if err != nil {

@@ -9,7 +9,6 @@ import (
 	"net/url"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/a-h/templ"
@@ -25,12 +24,12 @@ const (
 	servicesRefreshInterval = 3 * time.Second // while the page is open
 	nodeQueryTimeout        = 4 * time.Second
 	logTailLines            = 200
-	cpuHistoryLength        = 60
 	maxProcessRows          = 25
-	kernelLog               = "kernel" // the name of a section and of a log source
+	kernelLog               = "kernel"
+	kubeletLog              = "kubelet"
 )
 
-// servicesData is a node's live state, for the services tab.
+// servicesData is a node's live state, for the services tab and the logs page.
 type servicesData struct {
 	serverHeaderData
 	Section    string
@@ -40,7 +39,6 @@ type servicesData struct {
 	Lines      []string
 	Table      detailsTable
 	QueryError page.Notice // zero if the node responded
-	CPUPoints  string      // SVG points of the CPU chart
 }
 
 // detailsTable is a read-only section of the services tab.
@@ -58,39 +56,69 @@ func nodeSections() []page.Option {
 		{Value: string(talos.PartContainers), Name: "Containers"},
 		{Value: string(talos.PartSystem), Name: "System"},
 		{Value: string(talos.PartEvents), Name: "Events"},
-		{Value: kernelLog, Name: "Kernel log"},
 	}
 }
 
 func (d servicesData) sectionURL(section string) string { return d.href("/services?show=" + section) }
 
 func (d servicesData) logURL(source string) string {
-	return d.href("/services?log=" + url.QueryEscape(source))
+	return d.href("/logs?log=" + url.QueryEscape(source))
 }
 
 func (d servicesData) pageURL() string {
-	if d.LogSource != "" && d.LogSource != kernelLog {
+	if d.LogSource != "" {
 		return d.logURL(d.LogSource)
 	}
 	return d.sectionURL(d.Section)
 }
 
-// LoadServicesPage loads a node's load and the selected section or log. The page itself does not wait for the node: its stream
-// asks, or a link for browsers without JavaScript.
+// logSources returns the logs to choose from, the most useful first.
+func (d servicesData) logSources() []string {
+	all := []string{kubeletLog, kernelLog}
+	for _, service := range d.Details.Services {
+		if service.ID != kubeletLog {
+			all = append(all, service.ID)
+		}
+	}
+	return all
+}
+
+// LoadServicesPage loads the selected section of a node's live state.
 func (s *Site) LoadServicesPage(r *http.Request) (page.View, error) {
-	ctx, q := r.Context(), r.URL.Query()
 	header, err := s.loadServerHeader(r, servicesTab)
 	if err != nil {
 		return page.View{}, err
 	}
-	d := servicesData{serverHeaderData: header, Section: q.Get("show"), LogSource: q.Get("log")}
-	if !slices.ContainsFunc(nodeSections(), func(o page.Option) bool { return o.Value == d.Section }) {
+	q := r.URL.Query()
+	d := servicesData{serverHeaderData: header, Section: q.Get("show")}
+	if q.Get("log") != "" || d.Section == kernelLog { // earlier releases showed live logs here
+		return page.View{}, page.RedirectError{To: d.logURL(cmp.Or(q.Get("log"), kernelLog))}
+	}
+	if page.OptionNames(nodeSections())[d.Section] == "" {
 		d.Section = string(talos.PartServices)
 	}
-	if d.Section == kernelLog {
-		d.LogSource = kernelLog
-	}
+	return s.liveView(r, d)
+}
 
+// LoadServerLogsPage loads the end of a log from the node itself, so it needs no log collection.
+func (s *Site) LoadServerLogsPage(r *http.Request) (page.View, error) {
+	header, err := s.loadServerHeader(r, logsTab)
+	if err != nil {
+		return page.View{}, err
+	}
+	q := r.URL.Query()
+	if parseLogsFilter(q) != (logsFilter{}) || q.Has("export") { // earlier releases searched stored logs here
+		q.Set("node", header.Server.ID)
+		return page.View{}, page.RedirectError{To: page.WithQuery("/logs", q)}
+	}
+	return s.liveView(r, servicesData{
+		serverHeaderData: header, Section: string(talos.PartServices), LogSource: cmp.Or(q.Get("log"), kubeletLog),
+	})
+}
+
+// liveView does not make the page wait for the node: its stream asks, or a link for browsers without JavaScript.
+func (s *Site) liveView(r *http.Request, d servicesData) (page.View, error) {
+	ctx := r.Context()
 	if d.Queried = d.Server.IsNode() && (page.IsStream(r) || page.WantsFreshQuery(r)); d.Queried {
 		if err := s.queryNode(ctx, &d); err != nil {
 			d.QueryError = queryErrorNotice(d.Server, err)
@@ -99,7 +127,9 @@ func (s *Site) LoadServicesPage(r *http.Request) (page.View, error) {
 
 	v := d.newView()
 	v.Address, v.Commands = d.pageURL(), servicesCommands(d)
-	v.Body = func([]fleet.LogLine) templ.Component { return templ.Join(serverHeader(header), nodeDetails(d)) }
+	v.Body = func([]fleet.LogLine) templ.Component {
+		return templ.Join(serverHeader(d.serverHeaderData), nodeDetails(d))
+	}
 	v.Parts, v.RefreshInterval = append(v.Parts, page.NewPart("node-details", d, nodeDetails)), servicesRefreshInterval
 	return v, ctx.Err()
 }
@@ -107,22 +137,20 @@ func (s *Site) LoadServicesPage(r *http.Request) (page.View, error) {
 func (s *Site) queryNode(ctx context.Context, d *servicesData) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, nodeQueryTimeout)
 	defer cancel()
-	parts := []talos.Part{talos.PartLoad}
-	if d.LogSource != kernelLog { // a service's log comes with its state
-		parts = append(parts, talos.Part(d.Section))
+	parts := []talos.Part{talos.Part(d.Section)}
+	if parts[0] == talos.PartProcesses {
+		parts = append(parts, talos.PartLoad)
 	}
 	if d.Details, err = s.Operations.NodeDetails(ctx, d.Server, parts...); err != nil {
 		return err
 	}
-	d.CPUPoints = s.cpu.recordSample(d.Server.ID, d.Details.Load.Busy)
 	if d.LogSource == "" {
 		d.Table = newDetailsTable(talos.Part(d.Section), d.Details)
 		return nil
 	}
 
-	d.Details.Services = slices.DeleteFunc(d.Details.Services, func(service client.NodeService) bool { return service.ID != d.LogSource })
 	err = s.Operations.StreamNodeLog(ctx, d.Server, d.LogSource, logTailLines, false, func(line string) error {
-		d.Lines = append(d.Lines, line)
+		d.Lines = append(d.Lines, truncateLine(line))
 		return nil
 	})
 	if len(d.configNotices()) > 0 { // it has not started, so Talos may have no log of it
@@ -135,13 +163,14 @@ func queryErrorNotice(v fleet.Server, err error) page.Notice {
 	if !talos.IsTransportError(err) && !errors.Is(err, context.DeadlineExceeded) {
 		return page.ErrorNotice(err)
 	}
-	return page.Notice{Tone: page.Attention, Text: v.Name + " is unreachable.", Hint: "It may be rebooting. Error: " + talos.ErrorText(talos.UnwrapCallError(err))}
+	return page.Notice{Tone: page.Attention, Text: v.Name + " is unreachable.", Hint: "It may be off or rebooting. Error: " + talos.ErrorText(talos.UnwrapCallError(err))}
 }
 
 // configNotices returns a notice for each service that waits for its ExtensionServiceConfig.
 func (d servicesData) configNotices() (all []page.Notice) {
 	for _, service := range d.Details.Services {
-		if !fleet.WaitsForServiceConfig(service.State, service.Message) {
+		isShown := d.LogSource == "" || d.LogSource == service.ID
+		if !isShown || !fleet.WaitsForServiceConfig(service.State, service.Message) {
 			continue
 		}
 		name := strings.TrimPrefix(service.ID, "ext-")
@@ -180,46 +209,6 @@ func (s *Site) ControlService(w http.ResponseWriter, r *http.Request) error {
 		return s.RejectForm(w, r, s.LoadServicesPage, err)
 	}
 	return s.RedirectDone(w, r, "/servers/"+v.ID+"/services", fmt.Sprintf("Requested a %s of %s", action, id))
-}
-
-// cpuHistories holds the recent CPU usage of the nodes whose pages are open.
-type cpuHistories struct {
-	mu  sync.Mutex
-	all map[string]*cpuHistory
-}
-
-type cpuHistory struct {
-	last   time.Time
-	values []float64
-}
-
-// recordSample records a sample and returns the chart's SVG points for a 60 by 100 box.
-func (c *cpuHistories) recordSample(id string, value float64) string {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	now := time.Now()
-	if c.all == nil {
-		c.all = map[string]*cpuHistory{}
-	}
-	for other, history := range c.all { // evict nodes whose pages were closed
-		if now.Sub(history.last) > 10*servicesRefreshInterval {
-			delete(c.all, other)
-		}
-	}
-	history := c.all[id]
-	if history == nil {
-		history = &cpuHistory{}
-		c.all[id] = history
-	}
-	if now.Sub(history.last) > servicesRefreshInterval/2 {
-		history.values, history.last = append(history.values, value), now
-		history.values = history.values[max(0, len(history.values)-cpuHistoryLength):]
-	}
-	var points []string
-	for i, v := range history.values {
-		points = append(points, fmt.Sprintf("%d,%.1f", cpuHistoryLength-len(history.values)+i+1, 100-min(v, 100)))
-	}
-	return strings.Join(points, " ")
 }
 
 // newDetailsTable formats the queried section. Services have their own table.

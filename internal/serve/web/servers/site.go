@@ -10,7 +10,6 @@ import (
 type Site struct {
 	*records.Site
 	ops *progress.Site
-	cpu cpuHistories
 }
 
 func New(r *records.Site, ops *progress.Site) *Site {
