@@ -73,6 +73,7 @@ type Server struct {
 	VSwitchID    string
 	InNetwork    bool // attached to a private network of the Cloud
 	Cancelled    bool
+	MonthlyPrice string // as a user has entered it, such as "39.90 EUR"; "" if unknown, and for Cloud servers
 	CreatedAt    time.Time
 	SeenAt       time.Time // last listing that contained it
 	MissingAt    time.Time // first complete listing without it; zero while listed. A sync never deletes a server

@@ -30,6 +30,7 @@ type Manager struct {
 
 	factoryFailure    failureCache
 	certificateLimits certificateLimits
+	costs             costCache
 }
 
 // Drivers creates provider drivers for accounts.

@@ -32,6 +32,7 @@ type resourceUse struct {
 	linked          map[resourceKey]bool // the load balancers and networks of clusters: true if the cluster has servers
 	linkedElsewhere map[resourceKey]bool // the same, but true for any cluster other than withoutCluster
 	privateIPs      map[string]bool      // of the servers that are not retired
+	clusterOf       map[string]string    // cluster IDs, by the provider IDs and addresses of their servers
 }
 
 type resourceKey struct {
@@ -44,7 +45,7 @@ func keyOf(r provider.Resource) resourceKey { return resourceKey{r.Kind, r.ID} }
 // loadResourceUse answers as if the cluster with the ID withoutCluster were already destroyed.
 func (p *Project) loadResourceUse(ctx context.Context, withoutCluster string) (resourceUse, error) {
 	use := resourceUse{
-		retired: map[string]bool{}, privateIPs: map[string]bool{},
+		retired: map[string]bool{}, privateIPs: map[string]bool{}, clusterOf: map[string]string{},
 		linked: map[resourceKey]bool{}, linkedElsewhere: map[resourceKey]bool{},
 	}
 	orders, err := p.store.Orders(ctx, store.OrderFilter{AccountID: p.Account.ID})
@@ -67,12 +68,14 @@ func (p *Project) loadResourceUse(ctx context.Context, withoutCluster string) (r
 		retired := !s.Assignment.Assigned() || s.Assignment.ClusterID == withoutCluster
 		hasServers[s.Assignment.ClusterID] = !retired
 		use.retired[s.Address()], use.retired[s.IPv6] = retired, retired
+		use.noteCluster(s.Assignment.ClusterID, s.IPv4, s.IPv6, s.Assignment.PrivateIP)
 		if ip := s.Assignment.PrivateIP; ip != "" {
 			use.privateIPs[ip] = use.privateIPs[ip] || !retired
 			use.retired[ip] = !use.privateIPs[ip]
 		}
 		if s.AccountID == p.Account.ID {
 			use.retired[s.ProviderID] = retired
+			use.noteCluster(s.Assignment.ClusterID, s.ProviderID)
 		}
 	}
 

@@ -73,6 +73,7 @@ var tableScopes = map[string]string{
 	"notices_told": noRows,
 
 	"audit_pending": noRows,
+	"bills":         noRows,
 
 	// These are read only by a key from a filtered table, or by a random one.
 	"config_contents":      allRows,

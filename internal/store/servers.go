@@ -52,6 +52,7 @@ func serverColumns(v *fleet.Server) columns {
 		{"uuid_override", &v.UUIDOverride},
 		{"installed", jsonAdapter{&v.Installed}},
 		{"host_key", &v.HostKey},
+		{"monthly_price", &v.MonthlyPrice},
 		{"ran_as", &v.LastNodeUUID},
 		{"talos_version", &v.TalosVersion},
 		{"kubernetes_version", &v.KubernetesVersion},

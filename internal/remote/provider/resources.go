@@ -13,6 +13,8 @@ type ResourceDriver interface {
 	// Resources lists everything that costs money and can outlive a server. It also lists what a cluster leaves behind
 	// for free: networks with ManagerLabel, and certificates with ServiceLabel. These come last.
 	Resources(ctx context.Context) ([]Resource, error)
+	// Billed returns the prices of servers, and the Resources that cost money.
+	Billed(ctx context.Context) (fleet.PriceList, []Resource, error)
 	// ResourceNamed returns a network or a load balancer without its price, or a NotFound error.
 	ResourceNamed(ctx context.Context, kind ResourceKind, name string) (Resource, error)
 	// CreateResource creates a network, or an API load balancer that joins networkID unless that is "". Only a

@@ -15,21 +15,44 @@ import (
 )
 
 // Resources implements provider.ResourceDriver.
-func (d *Driver) Resources(ctx context.Context) (all []provider.Resource, err error) {
+func (d *Driver) Resources(ctx context.Context) ([]provider.Resource, error) {
+	_, all, err := d.listResources(ctx, d.networks, d.certificates)
+	return all, err
+}
+
+// Billed implements provider.ResourceDriver. Unlike Catalog, it includes the types that are no longer sold.
+func (d *Driver) Billed(ctx context.Context) (fleet.PriceList, []provider.Resource, error) {
+	prices, all, err := d.listResources(ctx)
+	list := fleet.PriceList{Servers: map[string]map[string]fleet.Price{}, IPv4: map[string]fleet.Price{}}
+	for _, t := range prices.ServerTypes {
+		byLocation := map[string]fleet.Price{}
+		for _, p := range t.Pricings {
+			byLocation[p.Location.Name] = fleet.Price{Net: p.Monthly.Net, Currency: prices.Currency}
+			list.IPv4[p.Location.Name] = monthlyOfIPv4(p.Location, prices)
+		}
+		list.Servers[t.ServerType.Name] = byLocation
+	}
+	return list, all, err
+}
+
+type resourceLister func(context.Context, hcloud.Pricing) ([]provider.Resource, error)
+
+// listResources lists the resources that cost money, and then those of the other listers.
+func (d *Driver) listResources(ctx context.Context, other ...resourceLister) (hcloud.Pricing, []provider.Resource, error) {
 	prices, _, err := d.api.Pricing.Get(ctx)
 	if err != nil {
-		return nil, d.wrapError(ctx, err, "read the prices")
+		return prices, nil, d.wrapError(ctx, err, "read the prices")
 	}
-	for _, list := range []func(context.Context, hcloud.Pricing) ([]provider.Resource, error){
-		d.volumes, d.floatingIPs, d.primaryIPs, d.snapshots, d.balancers, d.networks, d.certificates,
-	} {
+	var all []provider.Resource
+	billed := []resourceLister{d.volumes, d.floatingIPs, d.primaryIPs, d.snapshots, d.balancers}
+	for _, list := range append(billed, other...) {
 		found, err := list(ctx, prices)
 		if err != nil {
-			return nil, err
+			return prices, nil, err
 		}
 		all = append(all, found...)
 	}
-	return all, nil
+	return prices, all, nil
 }
 
 func (d *Driver) volumes(ctx context.Context, prices hcloud.Pricing) (all []provider.Resource, err error) {
