@@ -46,24 +46,25 @@ As in talosctl, you can also select nodes with -n.`
 			}
 		}
 
-		nodes, _ := flags.GetStringSlice("nodes")
-		canReadLive := len(nodes) > 0 && !isFiltered && p.Output == "table"
-		readLive := p.withClient(func(ctx context.Context, c *client.Client, services []string) error {
+		canReadLive := flags.Changed("nodes") && !isFiltered && p.Output == "table"
+		services, _ := flags.GetStringSlice("service")
+		readLive := p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
+			nodes, _ := flags.GetStringSlice("nodes") // withClient has resolved ambiguous names
 			o := client.NodeLogOptions{Source: services[0]}
 			o.Last, _ = flags.GetInt("limit")
 			o.Follow, _ = flags.GetBool("follow")
 			return p.printLogs(ctx, c, nodes, o)
 		})
-		services, _ := flags.GetStringSlice("service")
 		if canReadLive && len(services) == 1 {
-			return readLive(cmd, services)
+			return readLive(cmd, nil)
 		}
 
 		err := search(cmd, nil)
 		if e, ok := errors.AsType[*client.Error](err); ok && e.Kind == client.Conflict { // the manager stores no logs
 			if canReadLive && len(services) == 0 {
 				p.Notef("showing the kubelet log; for another, add a SERVICE such as kernel or etcd")
-				return readLive(cmd, []string{"kubelet"})
+				services = []string{"kubelet"}
+				return readLive(cmd, nil)
 			}
 			e.Hint += "; or read from a node: talos-manager logs NODE kubelet"
 		}

@@ -60,6 +60,7 @@ func TestRemedyActionPrefillsTheAdvisedOptions(t *testing.T) {
 		{condition.Remedy{Remedy: fleet.Command("server reboot", "a", "--hard"), Servers: []string{"a", "b"}}, "/reboot?hard=true&server=a&server=b", false},
 		{condition.Remedy{Remedy: fleet.Command("node service", "db-1", "restart", "kubelet")}, "/servers/db-1/services?do=restart&service=kubelet", true},
 		{condition.Remedy{Remedy: fleet.Command("node service", "db-1", "restart", "etcd")}, "/servers/db-1/services", false},
+		{condition.Remedy{Remedy: fleet.Command("node logs", "db-1", "etcd")}, "/servers/db-1/logs?log=etcd", false},
 		{condition.Remedy{Remedy: fleet.Command("server uncordon", "db-1")}, "/servers/db-1/uncordon", true},
 		{condition.Remedy{Remedy: fleet.Command("etcd defragment", "prod")}, "/clusters/prod/etcd/defragment", false},
 		{condition.Remedy{Remedy: fleet.UnassignCommand("db-1")}, "/servers/db-1/release", false},
