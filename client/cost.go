@@ -1,6 +1,8 @@
 package client
 
 import (
+	"context"
+	"net/http"
 	"strconv"
 	"strings"
 	"time"
@@ -50,6 +52,11 @@ type CostItem struct {
 	Unpriced string  `json:"unpriced,omitempty" doc:"ID of one of these servers, if a user must enter their prices"`
 }
 
+// Title returns a text such as "load balancer lb11".
+func (i CostItem) Title() string {
+	return strings.TrimSpace(strings.NewReplacer("-ip", " IP", "-", " ").Replace(i.Kind) + " " + i.Type)
+}
+
 // Cost is the net monthly cost of a set of resources, at current prices.
 type Cost struct {
 	Monthly  CostSum    `json:"monthly"`
@@ -81,4 +88,14 @@ func (c Costs) Of(clusterID string) ClusterCost {
 		}
 	}
 	return ClusterCost{Cost: Cost{Monthly: CostSum{Incomplete: true}}}
+}
+
+// Costs returns the monthly cost of all clusters, and of the fleet.
+func (c *Client) Costs(ctx context.Context) (Costs, error) {
+	return call[Costs](ctx, c, http.MethodGet, apiPath("/cost"), nil, nil)
+}
+
+// ClusterCost returns the monthly cost of a cluster.
+func (c *Client) ClusterCost(ctx context.Context, ref string) (ClusterCost, error) {
+	return call[ClusterCost](ctx, c, http.MethodGet, apiPath("/clusters/%s/cost", ref), nil, nil)
 }

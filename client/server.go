@@ -46,6 +46,7 @@ type Server struct {
 	IPv6Network        string          `json:"ipv6Network,omitempty" doc:"2001:db8:10:20::/64"`
 	VSwitch            *Ref            `json:"vSwitch,omitempty"`
 	Cancelled          bool            `json:"cancelled,omitempty" doc:"the contract is cancelled"`
+	MonthlyPrice       string          `json:"monthlyPrice,omitempty" doc:"net price that a user has entered"`
 	Assignment         *Assignment     `json:"assignment,omitempty" doc:"cluster, role, disk and config; absent: none"`
 	Operation          *Active         `json:"operation,omitempty" doc:"its active operation"`
 	Facts              *Facts          `json:"facts,omitempty" doc:"its hardware, read in the rescue system; not in lists"`
@@ -167,6 +168,8 @@ type ServerChange struct {
 	Address *string `json:"address,omitempty" doc:"for a manually added server: IP address, with the SSH port if not 22"`
 	UUID    *string `json:"uuidOverride,omitempty" flag:"-" doc:"UUID that the next install writes to META, to override the board's; empty: the board's"`
 	HostKey *string `json:"hostKey,omitempty" doc:"for a manually added server: host key fingerprints of its rescue system, SHA256:…; empty: unknown"`
+
+	MonthlyPrice *string `json:"monthlyPrice,omitempty" flag:"-" doc:"net price, like 39.90 EUR; not for Cloud servers; empty: unknown"`
 }
 
 // AssignmentChange is a partial update of an assignment. A nil field stays unchanged, and an empty one is cleared. An empty

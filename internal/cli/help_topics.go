@@ -27,7 +27,7 @@ var helpGroups = map[string][]helpGroup{
 		{"CLI:", "context completion version help"},
 	},
 	"cluster": {
-		{"Inspect:", "list show health"},
+		{"Inspect:", "list show health cost"},
 		{"Access:", "kubeconfig talosconfig access rotate-ca replace-secrets"},
 		{"Configure:", "update apply endpoint encrypt"},
 		{"Maintain:", "upgrade upgrade-k8s lint reboot policy"},
@@ -37,7 +37,7 @@ var helpGroups = map[string][]helpGroup{
 	"server": {
 		{"Inspect:", "list show types sync probe"},
 		{"Add:", "create add assign install adopt"},
-		{"Configure:", "apply edit keep revert accept encrypt rename vswitch move"},
+		{"Configure:", "apply edit keep revert accept encrypt rename vswitch move price"},
 		{"Maintain:", "cordon uncordon drain upgrade rollback"},
 		{"Power:", "reboot shutdown poweron poweroff power-cycle"},
 		{"Repair:", "replace renew-etcd rescue ssh boot unlock-disks recover-uuid override-uuid"},

@@ -21,7 +21,7 @@ func (p *program) serverCommand() *cobra.Command {
 	return p.newGroupCommand("server", "Install, upgrade, drain, reboot and remove servers", "", append(p.verbCommands("server"),
 		p.serverList(), serverShow.build(p), p.serverEdit(), p.serverSync(), p.serverRename(), p.serverVSwitch(),
 		p.serverAssign(), p.serverAdopt(), p.serverAccept(), p.serverRescue(), p.serverSSH(), p.serverBoot(),
-		p.serverInstall(), p.serverAdd(), p.serverProbe(), p.serverMove(), serverRemove.build(p),
+		p.serverInstall(), p.serverAdd(), p.serverProbe(), p.serverMove(), p.serverPrice(), serverRemove.build(p),
 		p.serverCreate(), p.serverTypes(), p.serverOrders(), p.serverOverrideUUID(), p.serverRecoverUUID(), p.serverOpenDisks())...)
 }
 
@@ -158,6 +158,7 @@ func writeServerDetails(t *term.Table, s client.Server) {
 	if w := s.AtReboot; w != nil {
 		t.Field("reboot pending", fmt.Sprintf("%s, since %s: talos-manager server reboot %s", fleet.JoinTruncated(w.Settings, 3), t.Ago(w.Since), s.Arg()))
 	}
+	t.Field("monthly price", s.MonthlyPrice)
 	t.Field("power", s.Power)
 	t.Field("provider status", s.Status)
 	t.Field("IPv4", s.IPv4)

@@ -7,6 +7,9 @@ import (
 	"time"
 )
 
+// CostNote belongs below every table of costs.
+const CostNote = "Net, at current prices, without traffic and server backups."
+
 // PriceList has the monthly prices of a Cloud project.
 type PriceList struct {
 	Servers map[string]map[string]Price `json:"servers"` // by type and location, without an address

@@ -82,6 +82,9 @@ func (a *applier) stageServer(ctx context.Context, s fleet.Server, doc fleetfile
 	if rest := field.Convert[fleet.Assignment](doc); !to.Assigned() && (rest != fleet.Assignment{} || doc.Config+doc.Schematic != "") {
 		return fleet.Errorf(fleet.Invalid, "server %s has cluster settings but no cluster", s.Name).WithHint("add the cluster field, or remove the other fields")
 	}
+	if err := a.stageDocumentPrice(s, doc); err != nil {
+		return err
+	}
 	return a.stageLayer(ctx, doc.Name, fileLayer{fleet.ScopeServer, s.ID, ""}, doc.Layer)
 }
 
@@ -217,16 +220,19 @@ func firstChangedField(from, to fleet.Assignment) string {
 	return ""
 }
 
-// pruneAssignment takes a server out of its cluster, and removes its patches.
+// pruneAssignment takes a server out of its cluster, and removes its patches and a price that came from files.
 func (a *applier) pruneAssignment(ctx context.Context, s fleet.Server) error {
 	if s.IsNode() || s.IsUnadopted() {
 		return fleet.Errorf(fleet.Refused, "it is a running node").WithHint("%s", keepHint)
 	}
-	err := a.stageAssignment(ctx, s, fleet.Assignment{})
-	if err == nil {
-		a.after.SetContents(fleet.ScopeServer, s.ID, fleet.Contents{})
+	if err := a.stageAssignment(ctx, s, fleet.Assignment{}); err != nil {
+		return err
 	}
-	return err
+	a.after.SetContents(fleet.ScopeServer, s.ID, fleet.Contents{})
+	if _, wasInFiles := a.before.parts[s.ID][pricePart]; wasInFiles {
+		a.stagePrice(s.ID, "")
+	}
+	return nil
 }
 
 // checkNoNewInstall returns store.ErrStale if an install has begun on a server whose assignment changes. The version of the records

@@ -33,11 +33,14 @@ func (m *Manager) RefreshDueBills(ctx context.Context) error {
 	})
 }
 
-// RefreshBills reads the Cloud projects among accounts now. Costs reports a project that cannot be read.
-func (m *Manager) RefreshBills(ctx context.Context, accounts ...fleet.Account) error {
-	return m.refreshBills(rights.Unscoped(ctx), func(accountID string, _ costRecords) bool {
-		return slices.ContainsFunc(accounts, func(a fleet.Account) bool { return a.ID == accountID })
+// RefreshBills reads these Cloud projects now, or all if there are no IDs. Costs reports a project that cannot be read.
+func (m *Manager) RefreshBills(ctx context.Context, accountIDs ...string) {
+	err := m.refreshBills(rights.Unscoped(ctx), func(accountID string, _ costRecords) bool {
+		return len(accountIDs) == 0 || slices.Contains(accountIDs, accountID)
 	})
+	if err != nil {
+		m.Log.Warn("refresh prices", "error", err)
+	}
 }
 
 func (m *Manager) refreshBills(ctx context.Context, isDue func(accountID string, r costRecords) bool) error {

@@ -88,7 +88,8 @@ func (x *exporter) isExported(id string) bool {
 		return false
 	}
 	if s, ok := x.servers[id]; ok {
-		return s.Provider == fleet.Manual || s.Assignment.Assigned() || s.MissingAt.IsZero() && !x.Layer(fleet.ScopeServer, id).Empty()
+		hasSettings := s.MonthlyPrice != "" || !x.Layer(fleet.ScopeServer, id).Empty()
+		return s.Provider == fleet.Manual || s.Assignment.Assigned() || s.MissingAt.IsZero() && hasSettings
 	}
 	return x.accounts[id].Provider != fleet.Manual || !x.hasServers[id]
 }
@@ -272,6 +273,7 @@ func (x *exporter) server(s fleet.Server) fleetfile.Server {
 	doc := field.Convert[fleetfile.Server](a)
 	doc.Header, doc.Layer = header, x.layer(id, fileLayer{fleet.ScopeServer, s.ID, ""})
 	doc.Cluster, doc.Config, doc.Schematic = x.Clusters[a.ClusterID].Name, x.configName(a.ConfigID), x.Schematics[a.SchematicID].Name
+	doc.MonthlyPrice = s.MonthlyPrice
 	pool := x.groups[x.orderedByGroup[s.ID]] // naming its settings here would override later changes to them
 	if a.ConfigID == pool.ConfigID {
 		doc.Config = ""

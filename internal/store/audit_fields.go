@@ -31,6 +31,7 @@ var auditedTables = map[string]auditedTable{
 	"clusters": {"cluster", "id", `name, endpoint, talos_version, kubernetes_version, wanted_talos, wanted_kubernetes, private_network,
 		private_mtu, load_balancer, cloud_network, disk_policy, issuer, secrets, ` + nameOf("configs", "config") + `, ` + nameOf("schematics", "schematic") + `, ` + nameOf("vswitches", "vswitch")},
 	"servers": {"server", "id", `name, provider_id AS address, role, hostname, private_ip, install_disk, ephemeral_disk, disk_policy, uuid_override,
+		monthly_price,
 		CASE WHEN draft THEN 'yes' END AS draft, ` + nameOf("clusters", "cluster") + `, ` + nameOf("configs", "config") + `, ` + nameOf("schematics", "schematic")},
 	"rules": {"rule", "id", `name, COALESCE(off_pattern, pattern) AS pattern, labels, taints, CASE WHEN off_pattern IS NOT NULL THEN 'yes' END AS switched_off, ` +
 		nameOf("clusters", "cluster")},

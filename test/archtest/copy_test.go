@@ -42,7 +42,7 @@ var uncopiedFields = map[typePair]string{
 	{"client.PatchChange", "client.Patch"}:          "Base Draft Modernise NextInstall Place Why",
 	{"client.Policy", "fleet.Policy"}:               "Soak",
 	{"fleetfile.Patch", "fleet.Patch"}:              "Patch Secret",
-	{"fleetfile.Server", "fleet.Assignment"}:        "Account Address Architecture Cluster Config HostKey Name Patches Schematic Source Variables",
+	{"fleetfile.Server", "fleet.Assignment"}:        "Account Address Architecture Cluster Config HostKey MonthlyPrice Name Patches Schematic Source Variables",
 }
 
 // field.Copy matches fields by name and kind, so the compiler does not notice a renamed or retyped field.

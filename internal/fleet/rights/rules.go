@@ -121,6 +121,8 @@ var rules = map[string]Rule{
 	// Clusters.
 	"list-clusters":            read,
 	"show-cluster":             read,
+	"list-costs":               read,
+	"show-cluster-cost":        read,
 	"show-cluster-health":      read,
 	"list-troubles":            read,
 	"preview-cluster-endpoint": read,

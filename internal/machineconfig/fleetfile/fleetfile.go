@@ -191,6 +191,7 @@ type Server struct {
 	Address       string `json:"address,omitempty" doc:"IP address, with the SSH port if not 22. If no account lists a server at this address, one is added"`
 	HostKey       string `json:"hostKey,omitempty"`
 	Architecture  string `json:"architecture,omitempty" doc:"architecture of a server added by address"`
+	MonthlyPrice  string `json:"monthlyPrice,omitempty" doc:"net price, like 39.90 EUR; not for Cloud servers"`
 	Cluster       string `json:"cluster,omitempty" doc:"cluster; default: unassigned"`
 	Role          string `json:"role,omitempty"`
 	Hostname      string `json:"hostname,omitempty"`

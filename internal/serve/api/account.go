@@ -101,6 +101,7 @@ func (a *api) syncAccount(ctx context.Context, in *ByRef) (*body[client.Synced],
 		return nil, err
 	}
 	result, err := a.Reconciler.Sync(ctx, v.ID)
+	a.Manager.RefreshBills(ctx, v.ID)
 	return respond(toSynced(v, result), err)
 }
 
@@ -116,6 +117,7 @@ func (a *api) syncServers(ctx context.Context, _ *empty) (*body[client.List[clie
 			out[i].Error = &newErrorResponse(account.Err).Body
 		}
 	}
+	a.Manager.RefreshBills(ctx)
 	return respond(client.List[client.Synced]{Items: out}, ctx.Err())
 }
 

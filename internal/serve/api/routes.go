@@ -45,6 +45,8 @@ func (a *api) routes(h huma.API) {
 	addRoute(a, h, "preview-cluster-endpoint", "POST /clusters/{ref}/endpoint/preview", "Preview a cluster endpoint change", a.previewEndpoint)
 	addRoute(a, h, "bootstrap-cluster", "POST /clusters/{ref}/bootstrap", "Bootstrap etcd on a new cluster", a.bootstrapCluster, statusAccepted)
 	addRoute(a, h, "list-troubles", "GET /clusters/{ref}/troubles", "List the current and past problems of a cluster", a.listFaults)
+	addRoute(a, h, "list-costs", "GET /cost", "Show the monthly cost of all clusters and the fleet", a.listCosts)
+	addRoute(a, h, "show-cluster-cost", "GET /clusters/{ref}/cost", "Show a cluster's monthly cost", a.showClusterCost)
 	addRoute(a, h, "show-cluster-health", "GET /clusters/{ref}/health", "Check the nodes, etcd and the Kubernetes API of a cluster", a.showClusterHealth)
 	a.etcdRoutes(h)
 	a.gateRoutes(h)

@@ -164,6 +164,12 @@ func (a *api) changeServer(ctx context.Context, in *struct {
 	}
 
 	actor := access.Actor(ctx)
+	if price := in.Body.MonthlyPrice; price != nil {
+		if _, err := a.Manager.SetServerPrice(ctx, actor, s.ID, *price); err != nil {
+			return nil, err
+		}
+	}
+
 	if name := in.Body.Name; name != nil && *name != s.Name {
 		if _, err := a.Manager.RenameServer(ctx, actor, s.ID, *name); err != nil {
 			return nil, err
@@ -281,6 +287,7 @@ func toServer(s fleet.Server, n names, active *client.Active, status manage.Flee
 		Product: s.Product, Location: s.Location, Architecture: string(s.Architecture), State: string(s.State), Condition: toCondition(status.ServerCondition(s)), Status: s.Status,
 		Power: string(s.Power), Locked: s.Locked, IPv4: s.IPv4, IPv6: s.IPv6, IPv6Network: s.IPv6Net, VSwitch: n.optionalRef(s.VSwitchID),
 		Differs: s.DriftedFields, DiffersSince: s.DriftedSince, Cancelled: s.Cancelled, Operation: active, CreatedAt: s.CreatedAt, SeenAt: s.SeenAt, MissingSince: s.MissingAt,
+		MonthlyPrice: s.MonthlyPrice,
 	}
 	if s.IsNode() {
 		out.TalosVersion, out.KubernetesVersion = s.TalosVersion, s.KubernetesVersion

@@ -40,6 +40,7 @@ func (r *recordsCollector) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
 		activeOperationsDesc, serversDesc, nodeReadyDesc, clusterConditionDesc, clusterTroublesDesc, clusterStaleDesc,
 		databaseWritableDesc, caExpiryDesc, lastBackupDesc, backupDueDesc, accountUpDesc, callsLeftDesc, callsLimitDesc,
+		costDesc, costUnknownDesc, costIncompleteDesc,
 	} {
 		ch <- d
 	}
@@ -55,6 +56,7 @@ func (r *recordsCollector) Collect(ch chan<- prometheus.Metric) {
 	gauge(databaseWritableDesc, boolValue(r.Store.CheckWritable(ctx) == nil))
 	for d, read := range map[*prometheus.Desc]func(context.Context, func(*prometheus.Desc, float64, ...string)) error{
 		activeOperationsDesc: r.collectOperations, clusterConditionDesc: r.collectClusters, accountUpDesc: r.collectAccounts,
+		costDesc: r.collectCosts,
 	} {
 		if err := read(ctx, gauge); err != nil {
 			ch <- prometheus.NewInvalidMetric(d, err)

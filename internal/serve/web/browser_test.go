@@ -22,7 +22,11 @@ func (l *lab) openTab(t testing.TB, o webtest.Options, path string) *webtest.Tab
 // pagePaths returns at least one URL for each kind of page. Each area lists its URLs next to its own tests.
 func (l *lab) pagePaths(t testing.TB) []string {
 	t.Helper()
-	all := []string{"/", "/servers", "/servers?state=broken", "/clusters", "/accounts", "/operations", "/events", "/clusters/prod", "/clusters/empty", "/install?server=server-6", "/rescue?server=server-6"}
+	all := []string{
+		"/", "/servers", "/servers?state=broken", "/clusters", "/accounts", "/operations", "/events", "/clusters/prod",
+		"/clusters/prod/cost", "/cost", "/servers/server-6/price",
+		"/clusters/empty", "/install?server=server-6", "/rescue?server=server-6",
+	}
 	for _, name := range []string{"server-0", "server-1", "server-5", "server-7"} {
 		all = append(all, "/servers/"+l.serverNamed(t, name).ID)
 	}

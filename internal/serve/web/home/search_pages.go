@@ -24,6 +24,7 @@ func pageHits() (all []hit) {
 		{Icon: "operation", Title: "Failed operations", Href: "/operations?state=failed"},
 		{Icon: "operation", Title: "Installs", Detail: "Progress of current installs", Href: "/installs"},
 		{Icon: "server", Title: "Orders", Detail: "Cloud servers that are not nodes yet", Href: page.OrdersPath},
+		{Icon: "cluster", Title: "Cost", Detail: "Monthly cost of all clusters", Href: "/cost", Keywords: "billing spend"},
 		{Icon: "config", Title: "Recipes", Detail: "Patches for common tasks", Href: "/recipes"},
 		{Icon: "schematic", Title: "Schematics", Detail: "System extensions and kernel arguments", Href: "/schematics"},
 		{Icon: "cluster", Title: "Rules", Detail: "Node labels and taints", Href: "/rules"},
@@ -87,6 +88,7 @@ func clusterPageHits(c fleet.Cluster) []hit {
 	base := "/clusters/" + c.ID
 	return []hit{
 		{Icon: "cluster", Title: "History of " + c.Name, Href: base + "/history", Keywords: "roll-outs rollouts outages changes"},
+		{Icon: "cluster", Title: "Cost of " + c.Name, Href: base + "/cost", Keywords: "monthly billing"},
 		{Icon: "cluster", Title: "Backups of " + c.Name, Href: base + "/backups", Keywords: "snapshots etcd s3 bucket schedule plan"},
 		{Icon: "cluster", Title: "Add-ons of " + c.Name, Href: base + "/addons", Keywords: "addons helm hccm csi metrics cilium"},
 		{Icon: "cluster", Title: "Firewall of " + c.Name, Href: base + "/firewall", Keywords: "own custom rules ports open closed check test reach mtu"},

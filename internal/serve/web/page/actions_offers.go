@@ -109,6 +109,10 @@ func serverSetupOffers(subject Subject) []offer {
 		handWritten{"server boot", "boot-server", "Exit rescue system…", "Exit the rescue system on %s", at + "boot", "leave boot disk", !node && subject.InRescue && !s.IsLost()}.offer(s.Name).common(true),
 		handWritten{"server rescue", "rescue-server", "Boot rescue system…", "Boot the rescue system on %s", at + "rescue", "hardware disks ssh", !node && ours || s.State == fleet.Unhealthy || node && s.Power == fleet.PowerOff}.offer(s.Name).common(s.IsLost()),
 		handWritten{"server rename", "change-server", "Rename…", "Rename %s", at + "rename", "name", !node}.offer(s.Name),
+		handWritten{
+			"server price", "change-server", "Set price…", "Set the price of %s", at + "price", "monthly",
+			s.Provider != fleet.HetznerCloud,
+		}.offer(s.Name),
 		handWritten{"server vswitch", "change-server", "Change vSwitch…", "Move %s to another vSwitch", at + "vswitch", "change vlan private network", s.Provider == fleet.HetznerRobot}.offer(s.Name),
 		handWritten{"server recover-uuid", "recover-uuid", "Recover UUID…", "Recover the UUID of %s", at + "recover-uuid", "mainboard give back", assigned && ranTalos && !slices.Contains([]fleet.State{fleet.Ready, fleet.Configured, fleet.Installing}, s.State)}.offer(s.Name),
 		handWritten{"server override-uuid", "change-server", "Override UUID…", "Override the UUID of %s", at + "override-uuid", "set smbios", !node}.offer(s.Name),

@@ -76,6 +76,7 @@ func (s *Site) ActionPages() map[string]page.PageRoute {
 		"/servers/{ref}/assign":        page.Show("assign-server", s.loadAssignPage),
 		"/servers/{ref}/release":       page.Show("assign-server", s.actionLoader(describeRelease)),
 		"/servers/{ref}/adopt":         page.Show("adopt-nodes", s.actionLoader(describeAdopt)),
+		"/servers/{ref}/price":         page.Show("change-server", s.actionLoader(describePrice)),
 		"/servers/{ref}/rename":        page.Show("change-server", s.actionLoader(describeRename)),
 		"/servers/{ref}/move":          page.Show("change-server", s.actionLoader(describeAddressChange)),
 		"/servers/{ref}/probe":         page.Show("probe-server", s.actionLoader(describeProbe)),

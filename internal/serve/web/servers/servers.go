@@ -170,6 +170,7 @@ func (s *Site) SyncServers(w http.ResponseWriter, r *http.Request) error {
 		if err := s.Reconciler.SyncAll(ctx); err != nil {
 			return s.RejectForm(w, r, s.LoadServersPage, err)
 		}
+		s.Manager.RefreshBills(ctx)
 		n, err := s.Store.CountServers(ctx, store.ServerFilter{})
 		if err != nil {
 			return err

@@ -198,6 +198,7 @@ func (s *Site) SyncAccount(w http.ResponseWriter, r *http.Request) error {
 	if _, err := s.Reconciler.Sync(r.Context(), a.ID); err != nil {
 		return s.RejectForm(w, r, s.LoadAccountsPage, err)
 	}
+	s.Manager.RefreshBills(r.Context(), a.ID)
 	n, err := s.Store.CountServers(r.Context(), store.ServerFilter{AccountID: a.ID})
 	if err != nil {
 		return err
