@@ -9,13 +9,14 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// systemResources returns the requests that Talos gives a system container by default.
+// systemResources returns the requests that Talos 1.14 gives a system container by default (its k8stemplates).
 func systemResources(container string) corev1.ResourceRequirements {
 	amounts, ok := map[string]struct{ cpu, memory string }{
 		"kube-apiserver":          {"200m", "512Mi"},
 		"kube-controller-manager": {"50m", "256Mi"},
 		"kube-scheduler":          {"10m", "64Mi"},
 		"coredns":                 {"100m", "70Mi"},
+		"kube-proxy":              {"100m", "50Mi"},
 		flannelName:               {"100m", "50Mi"},
 	}[container]
 	if !ok {
