@@ -102,8 +102,12 @@ func (s *Site) LoadFirewallFormPage(r *http.Request) (page.View, error) {
 	form := firewallActionForm(c, saved.Settings.On)
 	form.Summary = "Closes all node ports except those below. Required node-to-node traffic and the manager are always allowed."
 	form.Button, form.Hint = "Preview changes", "Nothing is saved yet."
-	offers := portOffers(page.FieldValue(ctx, firewallForm, "ports", fields.Get("ports")), saved.Warnings)
-	return firewallActionView(c, form, firewallFormPage(form, fields, offers), firewallOnCommand(c, saved.Settings, saved.Settings)), nil
+	ports := fields.Get("ports")
+	if r.PostForm.Has("ports") {
+		ports = r.PostForm.Get("ports")
+	}
+	body := firewallFormPage(form, fields, ruleRows(r.PostForm, ports), portOffers(ports, saved.Warnings))
+	return firewallActionView(c, form, body, firewallOnCommand(c, saved.Settings, saved.Settings)), nil
 }
 
 func firewallActionForm(c fleet.Cluster, isOn bool) page.ActionForm {
@@ -120,6 +124,9 @@ func (s *Site) SetFirewall(w http.ResponseWriter, r *http.Request) error {
 	c, err := s.loadCluster(r)
 	if err != nil {
 		return err
+	}
+	if err := foldRuleRows(r.PostForm); err != nil {
+		return s.RejectForm(w, r, s.LoadFirewallFormPage, err)
 	}
 	if added := r.PostForm["add"]; len(added) > 0 {
 		r.PostForm.Set("ports", editPorts(r.PostForm.Get("ports"), added, nil))
