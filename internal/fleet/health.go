@@ -34,6 +34,8 @@ type ClusterHealth struct {
 	Members  []EtcdMember `json:"Members"`
 	// SchedulingWarning says why no node accepts ordinary pods, if the user has set the cluster up that way.
 	SchedulingWarning string `json:"SchedulingWarning,omitempty"`
+	// NodesSince is since when no node has been unhealthy, or zero. A new node does not change it.
+	NodesSince time.Time `json:"NodesSince,omitzero"`
 }
 
 // HasProblem reports whether any check is failing.

@@ -9,6 +9,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/condition"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -106,24 +107,28 @@ func (s FleetStatus) IsCordoned(serverID string) bool {
 // ClusterCondition returns the condition of a cluster with the given nodes.
 func (s FleetStatus) ClusterCondition(c fleet.Cluster, nodes []fleet.Server) condition.Cluster {
 	all := lists.Map(nodes, func(v fleet.Server) condition.Node { return s.conditionNode(v, 0) })
-	return s.clusterCondition(c, all)
+	return s.clusterCondition(c, all, s.clusters[c.ID])
 }
 
-// GroupedClusterCondition is like ClusterCondition for nodes that the store has grouped.
+// GroupedClusterCondition is like ClusterCondition for nodes that the store has grouped. It ignores
+// pending approvals, which would hide the health in the console. API clients rely on the code that they cause.
 func (s FleetStatus) GroupedClusterCondition(c fleet.Cluster, groups []store.NodeGroup) condition.Cluster {
 	all := make([]condition.Node, len(groups))
 	for i, g := range groups {
 		all[i] = s.conditionNode(g.Sample, g.Count-1)
+		if op := s.servers[g.Sample.ID]; op != nil && verb.AwaitsApproval(*op) {
+			all[i].Condition = condition.OfServer(s.withPower(g.Sample), nil)
+		}
 	}
-	return s.clusterCondition(c, all)
+	return s.clusterCondition(c, all, slices.DeleteFunc(slices.Clone(s.clusters[c.ID]), verb.AwaitsApproval))
 }
 
 func (s FleetStatus) conditionNode(v fleet.Server, others int) condition.Node {
 	return condition.Node{Name: v.Hostname(), Role: v.Assignment.Role, State: s.withPower(v).State, Condition: s.lastServerCondition(v), Others: others}
 }
 
-func (s FleetStatus) clusterCondition(c fleet.Cluster, nodes []condition.Node) condition.Cluster {
-	out, f := condition.OfCluster(c, nodes, s.clusters[c.ID]...).WithCauses(s.causes()[c.ID], s.at), s.freshness[c.ID]
+func (s FleetStatus) clusterCondition(c fleet.Cluster, nodes []condition.Node, ops []fleet.Operation) condition.Cluster {
+	out, f := condition.OfCluster(c, nodes, ops...).WithCauses(s.causes()[c.ID], s.at), s.freshness[c.ID]
 	out.Condition = out.AsStale(f.StaleReason, f.CheckedAt)
 	return out
 }

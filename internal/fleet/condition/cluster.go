@@ -189,7 +189,8 @@ func ofBootstrappedCluster(c fleet.Cluster, counts Cluster, groups nodeGroups) C
 	if h.SchedulingWarning != "" {
 		reason = strings.TrimPrefix(reason+". Warning: "+h.SchedulingWarning, ". ")
 	}
-	return Condition{OK, Healthy, "Healthy", reason, fleet.Latest(fleet.Latest(h.API.Since, h.Etcd.Since), groups.lastReady)}
+	nodesSince := cmp.Or(h.NodesSince, groups.lastReady)
+	return Condition{OK, Healthy, "Healthy", reason, fleet.Latest(fleet.Latest(h.API.Since, h.Etcd.Since), nodesSince)}
 }
 
 // describeQuorum says how many etcd members run and how many are needed. If enough run, it returns etcd's recorded problem.

@@ -1,9 +1,11 @@
 package reconcile
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"reflect"
+	"time"
 
 	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -52,7 +54,10 @@ func (r *Reconciler) inspectEtcd(ctx context.Context, c fleet.Cluster, servers [
 // recordClusterHealth stores the health of a cluster if it has changed. If apiErr is nil, Kubernetes has just read its nodes
 // from etcd, which proves the quorum; silent control planes are then merely unreachable for us. If nothing answers at all, we
 // may be cut off, so the status of etcd is left unchanged.
-func (r *Reconciler) recordClusterHealth(ctx context.Context, c fleet.Cluster, members etcd.View, nodes []kube.Node, apiErr error, why trigger) error {
+func (r *Reconciler) recordClusterHealth(
+	ctx context.Context, c fleet.Cluster, servers []fleet.Server, members etcd.View, nodes []kube.Node,
+	apiErr error, why trigger,
+) error {
 	ctx, now, h := context.WithoutCancel(ctx), r.Now(), c.Health
 	endpointProblem := ""
 	if apiErr == nil {
@@ -85,11 +90,23 @@ func (r *Reconciler) recordClusterHealth(ctx context.Context, c fleet.Cluster, m
 		h.Members = members.Records()
 	}
 	h.Talos = update(componentTalos, h.Talos, talosProblem)
+	h.NodesSince = nodesHealthySince(h.NodesSince, servers)
 	if reflect.DeepEqual(h, c.Health) {
 		return nil
 	}
 	defer r.advanceCheckup(c.ID) // its faults must follow
 	return r.Store.SetClusterHealth(ctx, c.ID, h)
+}
+
+func nodesHealthySince(previous time.Time, servers []fleet.Server) time.Time {
+	var lastReady time.Time
+	for _, s := range servers {
+		if s.State != fleet.Ready {
+			return time.Time{}
+		}
+		lastReady = fleet.Latest(lastReady, s.StateSince)
+	}
+	return cmp.Or(previous, lastReady)
 }
 
 // schedulingWarning is empty while nodes are being installed, so that it does not outlast the first worker's install.
