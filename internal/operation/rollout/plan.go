@@ -84,6 +84,15 @@ func InOrder(servers []fleet.Server) []fleet.Server {
 	return servers
 }
 
+// LeaderLast moves the last known etcd leader to the end. The scheduler checks again before each control plane.
+func LeaderLast(c fleet.Cluster, servers []fleet.Server) []fleet.Server {
+	i := slices.IndexFunc(servers, func(s fleet.Server) bool { return s.Hostname() == c.Health.Leader() })
+	if i < 0 {
+		return servers
+	}
+	return slices.Concat(servers[:i], servers[i+1:], servers[i:i+1])
+}
+
 // nodeLabels returns the labels of the cluster's nodes, by node name.
 func (c *Controller) nodeLabels(ctx context.Context, cluster fleet.Cluster) (map[string]map[string]string, error) {
 	k, err := c.ops.Kubernetes(ctx, cluster.ID)

@@ -53,6 +53,7 @@ func (c *Controller) previewNodes(ctx context.Context, req operation.Request, sp
 	if err != nil {
 		return nil, err
 	}
+	servers = LeaderLast(req.Cluster, servers)
 	planCtx, cancel := context.WithTimeout(ctx, planTimeout)
 	defer cancel()
 

@@ -55,7 +55,7 @@ func (s *Site) selectNodes(r *http.Request, c fleet.Cluster, selector string) (s
 		parsed, _ = parsed.Resolve(&c, servers) // the dry run reports a wrong name
 		servers = slices.DeleteFunc(servers, func(v fleet.Server) bool { return !parsed.Matches(&v, nil) })
 	}
-	servers = rollout.InOrder(servers)
+	servers = rollout.LeaderLast(c, rollout.InOrder(servers))
 	grouped := len(servers) > page.MaxNodeRows
 	for i := range servers {
 		key := rowKey(&servers[i], grouped)
@@ -149,7 +149,7 @@ func (f rolloutForecast) rows(sel nodeSelection) (rows []planRow, changing int) 
 
 	var end time.Duration
 	var batch []*fleet.Server // the nodes that start together
-	for _, g := range f.withLeaderLast(sel.groups) {
+	for _, g := range sel.groups {
 		row, due := f.describe(g)
 		row.Key, row.Tickable, row.Ticked = g.key, sel.tickable, g.ticked
 		changing += due
@@ -177,14 +177,6 @@ func (f rolloutForecast) limitFor(v *fleet.Server) int {
 // goesDown reports whether a node of g is down for a while. Other changes take only seconds.
 func (f rolloutForecast) goesDown(g nodeGroup) bool {
 	return !f.plan.Known || slices.ContainsFunc(g.servers, func(v fleet.Server) bool { return f.steps[v.ID].GoesDown })
-}
-
-func (f rolloutForecast) withLeaderLast(groups []nodeGroup) []nodeGroup {
-	i := slices.IndexFunc(groups, func(g nodeGroup) bool { return !g.grouped && g.first.Hostname() == f.leader })
-	if i < 0 {
-		return groups
-	}
-	return slices.Concat(groups[:i], groups[i+1:], groups[i:i+1])
 }
 
 // skipReason returns why a ticked node does not change, or "".

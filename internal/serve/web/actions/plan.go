@@ -143,11 +143,7 @@ func (s *Site) forecastRollout(ctx context.Context, req request, known operation
 		onNode = strings.ReplaceAll(req.Path(), "/", ".")
 	}
 	f := rolloutForecast{perNode: s.usualDuration(ctx, req, verb.ByKind(string(verb.Server)+"."+onNode)), parallel: 1, plan: known}
-	for _, m := range req.cluster.Health.Members {
-		if m.Leader {
-			f.leader = m.Name
-		}
-	}
+	f.leader = req.cluster.Health.Leader()
 	if options, err := req.ParseOptions(req.optionsJSON(false)); err == nil {
 		limit, _ := rollout.MaxUnavailable(options, req.nodes.tickedCount()) // the dry run reports an invalid limit
 		f.parallel = max(1, limit)
