@@ -91,6 +91,7 @@ type ServerFilter struct {
 	ClusterID      string
 	ConfigID       string // only servers that use this config, by their own assignment or their cluster's
 	Unassigned     bool   // only servers without a cluster
+	Ordered        bool   // only servers that the manager has created, and is done installing
 	LostFrom       string // only servers that the cluster with this ID has given up as lost
 	IDs            []string
 	Role           fleet.Role
@@ -135,6 +136,9 @@ func (o ServerFilter) filter() filter {
 	if o.ConfigID != "" { // COALESCE makes SQLite scan servers_configs instead of reading each row
 		f.and(`COALESCE(cluster_id, '') <> '' AND (config_id = $? OR config_id IS NULL AND cluster_id IN (SELECT id FROM clusters WHERE config_id = $?))`,
 			o.ConfigID, o.ConfigID)
+	}
+	if o.Ordered {
+		f.and("(account_id, provider_id) IN (SELECT account_id, provider_id FROM orders WHERE state = 'joined')")
 	}
 	if o.Unassigned {
 		f.and("cluster_id IS NULL")

@@ -8,6 +8,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/condition"
+	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
@@ -45,24 +46,42 @@ func (s *Site) loadBudgetCauses(ctx context.Context, accounts []fleet.Account) (
 	return causes, nil
 }
 
-// loadInstallObstacles returns a cause for servers with unusable UUIDs, and one for servers whose assignment is a draft.
+// loadInstallObstacles returns causes for servers that are not nodes: unusable UUIDs, draft assignments, and servers
+// that were left in the rescue system or on the bill.
 func (s *Site) loadInstallObstacles(ctx context.Context) ([]condition.Cause, error) {
 	return s.obstacles.Get(ctx, s.Store, serverScanMaxAge, s.findInstallObstacles)
 }
 
 func (s *Site) findInstallObstacles(ctx context.Context) (causes []condition.Cause, err error) {
+	inRescue := store.ServerFilter{States: []fleet.State{fleet.Known}}
+	if err := manage.FilterByCondition(ctx, s.Store, &inRescue, []condition.Code{condition.InRescue}); err != nil {
+		return nil, err
+	}
+	list := func(flag, value string) fleet.Remedy { return fleet.Command("server list", "", flag, value) }
 	for _, kind := range []struct {
 		filter                store.ServerFilter
 		one, several, meaning string
+		list                  fleet.Remedy
 	}{
 		{
 			store.ServerFilter{Problem: fleet.ProblemUUID, States: []fleet.State{fleet.Known, fleet.Broken}},
 			"%s has no unique UUID", "%s have no unique UUID",
 			"The UUID is missing, a placeholder or a duplicate. Set a unique one on the server's page before you install.",
+			list("--problem", string(fleet.ProblemUUID)),
 		},
 		{
 			store.ServerFilter{Problem: fleet.ProblemDraft},
 			"The assignment of %s is a draft", "The assignments of %s are drafts", "Publish a draft before you install.",
+			list("--problem", string(fleet.ProblemDraft)),
+		},
+		{
+			inRescue, "%s is still in the rescue system", "%s are still in the rescue system",
+			"Install Talos, or exit the rescue system.", list("--state", string(condition.InRescue)),
+		},
+		{
+			store.ServerFilter{Unassigned: true, Ordered: true},
+			"%s is unassigned and still billed", "%s are unassigned and still billed",
+			"Delete the Cloud servers that you no longer need, or add them to a cluster.", fleet.Command("account leftovers", ""),
 		},
 	} {
 		names, count, err := s.listServerNames(ctx, kind.filter)
@@ -74,10 +93,10 @@ func (s *Site) findInstallObstacles(ctx context.Context) (causes []condition.Cau
 		}
 		remedy := condition.Remedy{Remedy: fleet.Command("server show", names[0]), Label: "Open " + names[0]}
 		if count > 1 {
-			remedy = condition.Remedy{Remedy: fleet.Command("server list", "", "--problem", string(kind.filter.Problem)), Label: "View servers"}
+			remedy = condition.Remedy{Remedy: kind.list, Label: "View servers"}
 		}
 		causes = append(causes, condition.Cause{
-			ID: string(kind.filter.Problem), Level: page.Attention, Meaning: kind.meaning, Remedies: []condition.Remedy{remedy},
+			ID: kind.list.Command, Level: page.Attention, Meaning: kind.meaning, Remedies: []condition.Remedy{remedy},
 			Fact: fmt.Sprintf(fleet.Plural(count, kind.one, kind.several), describeServers(names, count)),
 		})
 	}

@@ -143,10 +143,8 @@ func remedyPage(remedy fleet.Remedy) Option {
 	case "server show", "server assign", "server rescue":
 		return Option{server, "View " + cmp.Or(remedy.Target, "servers")}
 	case "server list":
-		if len(remedy.Args) == 2 && remedy.Args[0] == "--problem" {
-			return Option{"/servers?problem=" + url.QueryEscape(remedy.Args[1]), "View servers"}
-		}
-		return Option{"/servers", "View servers"}
+		flags := parseFlags(remedy.Args)
+		return Option{WithQuery("/servers", url.Values{"problem": flags["problem"], "state": flags["state"]}), "View servers"}
 	case "node service", "node services":
 		return Option{server + "/services", "View services"}
 	case "server sync", "account check", "account rotate":
