@@ -168,8 +168,8 @@ func groupView(c fleet.Cluster, form page.ActionForm, body templ.Component) page
 }
 
 func parseGroupChange(form url.Values) (change client.WorkerGroupChange, err error) {
-	if field.IsTrue(form.Get("end")) {
-		return client.WorkerGroupChange{End: true}, nil
+	if end, destroy := field.IsTrue(form.Get("end")), field.IsTrue(form.Get("delete")); end || destroy {
+		return client.WorkerGroupChange{End: end, Delete: destroy}, nil
 	}
 	if pause, cancel := field.IsTrue(form.Get("pause")), field.IsTrue(form.Get("cancelRoll")); pause || cancel {
 		return client.WorkerGroupChange{Pause: pause, CancelRoll: cancel}, nil
@@ -216,7 +216,7 @@ func (s *Site) planGroup(ctx context.Context, c fleet.Cluster, form url.Values) 
 		return client.WorkerGroupPlan{}, err
 	}
 	switch {
-	case change.Count != nil || change.End || change.Pause || change.CancelRoll:
+	case change.Count != nil || change.End || change.Delete || change.Pause || change.CancelRoll:
 	case len(g.Replacing) > 0 && len(change.Remove) > 0: // the roll orders another server
 		change.Count = new(g.Count + len(change.Add))
 	case g.NeedsPerson || g.Paused: // repeating the count resumes a pool, and confirms its cost
@@ -253,6 +253,8 @@ func groupButton(plan client.WorkerGroupPlan) string {
 	switch change := plan.Change; {
 	case change.End:
 		return "Delete pool, keep servers"
+	case change.Delete:
+		return "Delete pool and servers"
 	case change.Pause:
 		return "Pause node pool"
 	case change.CancelRoll:
