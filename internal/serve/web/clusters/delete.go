@@ -31,7 +31,12 @@ func (s *Site) LoadDeletePage(r *http.Request) (page.View, error) {
 		Summary: "Removes the cluster from the manager. You lose access to any of its nodes that are still running.", LosesData: true, Small: true,
 	}
 	if servers > 0 {
-		form.Refusal = fmt.Sprintf("%s still has %s. Detach %s first, or choose “Destroy all servers” from the cluster’s actions.", c.Name, fleet.FormatCount(servers, "server"), fleet.Plural(servers, "it", "them"))
+		form.Refusal = fmt.Sprintf("%s still has %s. Destroy or detach %s first.",
+			c.Name, fleet.FormatCount(servers, "server"), fleet.Plural(servers, "it", "them"))
+		form.Instead = []page.Action{
+			{Label: "Destroy all servers…", Href: form.Back + "/destroy?deleteRecord=true"},
+			{Label: "View servers", Href: "/servers?cluster=" + c.ID},
+		}
 	}
 	command := page.Command{Label: "Delete it and its secrets", CLI: "cluster delete " + c.Name, API: "DELETE /api/v1/clusters/" + c.Name}
 	return actionView(c, form, deletePage(form, c.Name, losses), command), nil

@@ -77,6 +77,9 @@ func newDiskOption(c install.DiskChoice, all []fleet.Disk) diskOption {
 	switch {
 	case c.Disk.IsBlank():
 		o.Contents = []string{page.DescribeContents(c.Disk)}
+		if len(o.SideEffects) > 0 { // a blank disk is in no array, so these are only boot conflicts
+			o.Contents, o.SideEffects = append(o.Contents, "Other disks keep their data, but no longer boot"), nil
+		}
 	case outcome.StockSystem != "":
 		o.Contents = []string{"Only the provider’s unused " + outcome.StockSystem}
 	default:

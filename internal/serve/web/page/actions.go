@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 )
@@ -119,23 +120,16 @@ func verbAction(v verb.Verb, id, name string) Action {
 	return a
 }
 
+type actionGroup struct {
+	Heading string
+	Actions []Action
+}
+
 // groupActions splits actions into the groups of a menu, and omits empty groups.
-func groupActions(all []Action) (groups [][]Action) {
-	var common, other, destructive []Action
-	for _, a := range all {
-		switch {
-		case a.LosesData:
-			destructive = append(destructive, a)
-		case a.Common:
-			common = append(common, a)
-		default:
-			other = append(other, a)
-		}
-	}
-	for _, group := range [][]Action{common, other, destructive} {
-		if len(group) > 0 {
-			groups = append(groups, group)
-		}
-	}
-	return groups
+func groupActions(all []Action) []actionGroup {
+	return slices.DeleteFunc([]actionGroup{
+		{"Common", lists.Filter(all, func(a Action) bool { return a.Common && !a.LosesData })},
+		{"Manage", lists.Filter(all, func(a Action) bool { return !a.Common && !a.LosesData })},
+		{"Danger zone", lists.Filter(all, func(a Action) bool { return a.LosesData })},
+	}, func(g actionGroup) bool { return len(g.Actions) == 0 })
 }

@@ -41,10 +41,10 @@
     counter.textContent = shown === all ? total : `${shown} of ${total}`;
   }
 
-  function addStepOption(step) {
+  function addStepOption({ step, stepTitle }) {
     const list = form.elements.step;
     if (!step || [...list.options].some((o) => o.value === step)) return;
-    list.add(new Option(step[0].toUpperCase() + step.slice(1), step));
+    list.add(new Option(stepTitle, step));
   }
 
   function renderLog() {
@@ -77,7 +77,7 @@
     for (const change of changes) {
       for (const line of change.addedNodes) {
         if (line.nodeType !== 1) continue;
-        addStepOption(line.dataset.step);
+        addStepOption(line.dataset);
         renderLine(line);
         if (!line.hidden) unread++;
       }
