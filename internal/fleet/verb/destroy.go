@@ -28,7 +28,7 @@ var Destroy = Verb{
 	RetryHelp: "Continues if the server is already wiped or deleted. Otherwise starts over.",
 	Duration:  3 * time.Minute,
 	Page: Page{
-		Label: "Destroy", WorksWhenOff: true, Keywords: "delete cloud hetzner terminate cancel cost",
+		Fate: DeleteServer, Keywords: "delete cloud hetzner terminate cancel cost",
 		Summary: "Removes the server from its cluster, and deletes it at Hetzner if the manager created it. Any other server is only wiped and keeps running.",
 	},
 }
@@ -39,7 +39,7 @@ func DestructionVerb() Verb { return Destroy }
 type DestroyOptions struct {
 	Confirmation
 	Pods string `json:"pods,omitempty" enum:"ask,leave,stop" default:"ask" doc:"how to handle pods that cannot be evicted: prompt (ask), leave them until the node stops (leave), or skip the drain (stop)" label:"Unevictable pods"`
-	Lost bool   `json:"lost,omitempty" doc:"remove an unreachable server from the cluster without contacting it. Not needed if it was deleted at Hetzner" label:"Server is unreachable" hint:"The node is not drained." summary:"It is removed from etcd and Kubernetes without being contacted. If the manager created it, it is deleted at Hetzner."`
+	Lost bool   `json:"lost,omitempty" doc:"remove an unreachable server from the cluster without contacting it. Not needed if it was deleted at Hetzner" label:"Server is permanently lost" hint:"It is not contacted, drained or wiped." summary:"It is removed from etcd and Kubernetes without being contacted. If the manager created it, it is deleted at Hetzner."`
 }
 
 // MovesPods reports whether pods are evicted first.

@@ -29,7 +29,7 @@ var Leave = Verb{
 	RetryHelp: "Continues if the server is already wiped. Otherwise starts over.",
 	Duration:  5 * time.Minute,
 	Page: Page{
-		Label: "Wipe and detach", Common: true, WorksWhenOff: true, Keywords: "remove delete leave take out decommission lost",
+		Fate:    KeepServer,
 		Summary: "Detaches the node from its cluster and wipes its data. You keep the server, unassigned.",
 	},
 	FollowUp: FollowUp{Command: "server install", Title: "Reuse the server", Meaning: "It is unassigned and can join another cluster."},
@@ -38,7 +38,7 @@ var Leave = Verb{
 type LeaveOptions struct {
 	Confirmation
 	Pods string `json:"pods,omitempty" enum:"ask,leave,stop" default:"ask" doc:"how to handle pods that cannot be evicted: prompt (ask), leave them until the node stops (leave), or skip the drain (stop)" label:"Unevictable pods"`
-	Lost bool   `json:"lost,omitempty" doc:"remove a permanently lost server from the cluster without contacting it. Its disk is not wiped" label:"Server is permanently lost" hint:"It is only detached. Its disk is not wiped." summary:"It is removed from etcd, Kubernetes and its cluster. The server is not contacted, and must never boot from its disk again."`
+	Lost bool   `json:"lost,omitempty" doc:"remove a permanently lost server from the cluster without contacting it. Its disk is not wiped" label:"Server is permanently lost" hint:"It is not contacted, drained or wiped." summary:"It is removed from etcd, Kubernetes and its cluster. The server is not contacted, and must never boot from its disk again."`
 }
 
 // MovesPods reports whether pods are evicted first.

@@ -27,8 +27,8 @@ var Reset = Verb{
 	RetryHelp:     "Continues if the server is already wiped. Otherwise starts over.",
 	Duration:      5 * time.Minute,
 	Page: Page{
-		Keywords: "wipe erase volumes disks",
-		Summary:  "Drains the node. Talos then deletes the selected volumes and reboots.",
+		Label: "Reset volumes", Heading: "Reset %s", Keywords: "wipe erase volumes disks",
+		Summary: "Drains the node. Talos then deletes the selected volumes and reboots.",
 	},
 }
 

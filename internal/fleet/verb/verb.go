@@ -98,6 +98,18 @@ type Page struct {
 	Dangerous    bool   // menus list it in red, like the operations that wipe
 	WorksWhenOff bool   // offered for a server that is switched off
 	Several      bool   // also has a page for several servers, at /NAME
+	Fate         string // set if the operation is a choice on the page "Remove node", and has no page of its own
+}
+
+// The fates of a removed node's server.
+const (
+	DeleteServer = "delete"
+	KeepServer   = "keep"
+)
+
+// ByFate returns the operation that removes a node with DeleteServer or KeepServer.
+func ByFate(fate string) Verb {
+	return registry[slices.IndexFunc(registry, func(v Verb) bool { return v.Page.Fate == fate })]
 }
 
 // Label returns the operation's name in menus.

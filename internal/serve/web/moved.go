@@ -19,6 +19,8 @@ var movedPages = map[string]string{
 	"/clusters/{ref}/rollouts":  "/clusters/{ref}/settings",
 	"/clusters/{ref}/secrets":   "/clusters/{ref}/access#cluster-secrets",
 	"/clusters/{ref}/versions":  "/clusters/{ref}/settings#cluster-versions",
+	"/servers/{ref}/destroy":    "/servers/{ref}/remove-node?then=delete",
+	"/servers/{ref}/leave":      "/servers/{ref}/remove-node?then=keep",
 	"/servers/{ref}/inside":     "/servers/{ref}/services",
 	"/servers/{ref}/operations": "/servers/{ref}/history",
 }
@@ -27,8 +29,9 @@ var movedPages = map[string]string{
 func redirectMoved(target string) page.Handler {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		to, fragment, hasFragment := strings.Cut(strings.Replace(target, "{ref}", url.PathEscape(r.PathValue("ref")), 1), "#")
-		if r.URL.RawQuery != "" {
-			to += "?" + r.URL.RawQuery
+		to, query, _ := strings.Cut(to, "?")
+		if query = strings.Trim(query+"&"+r.URL.RawQuery, "&"); query != "" {
+			to += "?" + query
 		}
 		if hasFragment {
 			to += "#" + fragment

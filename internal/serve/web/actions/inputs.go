@@ -49,7 +49,7 @@ func (s *Site) loadInputs(ctx context.Context, req request) (main, more []input,
 		}
 		choices = settleValue(req, o, choices)
 
-		in := newInput(req.Name(), o, req.values[o.Name], choices)
+		in := newInput(req.formName(), o, req.values[o.Name], choices)
 		switch {
 		case o.Source != "" && o.Source != verb.Nodes && len(choices) == 0: // there is nothing to choose
 		case o.Main:
@@ -58,7 +58,7 @@ func (s *Site) loadInputs(ctx context.Context, req request) (main, more []input,
 			more = append(more, in)
 		}
 		if other, ok := otherFields[o.Source]; ok && (o.Source != verb.WorkerCounts || len(choices) > 0) {
-			other.Form, other.Name = req.Name(), o.Name+otherSuffix
+			other.Form, other.Name = req.formName(), o.Name+otherSuffix
 			more = append(more, input{Field: other})
 		}
 	}

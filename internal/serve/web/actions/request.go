@@ -23,6 +23,7 @@ type request struct {
 	cluster fleet.Cluster     // the target or the server's cluster; zero if there is none
 	values  map[string]string // by option name; "" is unset
 	nodes   nodeSelection     // zero unless the operation works on nodes that can be ticked
+	removal *removal          // nil except on the pages that remove nodes
 }
 
 // loadRequest reads the target from the path, and the options from the form or the query.
@@ -34,7 +35,7 @@ func (s *Site) loadRequest(r *http.Request, v verb.Verb) (req request, err error
 		if req.server, err = s.Store.Server(ctx, r.PathValue("ref")); err != nil {
 			return req, err
 		}
-		if err := s.fitDestroy(ctx, &req); err != nil || !req.server.Assignment.Assigned() {
+		if err := s.fitRemoval(r, &req); err != nil || !req.server.Assignment.Assigned() {
 			return req, err
 		}
 		clusterRef = req.server.Assignment.ClusterID
@@ -109,13 +110,30 @@ func (req request) targetName() string { return cmp.Or(req.server.Name, req.clus
 func (req request) targetRef() string  { return cmp.Or(req.server.Ref(), req.cluster.Name) }
 func (req request) targetURL() string  { return "/" + string(req.Target()) + "s/" + req.targetID() }
 
+// pageVerb returns the verb that gives the page its address, and the form its name.
+func (req request) pageVerb() verb.Verb {
+	if req.removal != nil {
+		return removeNode
+	}
+	return req.Verb
+}
+
+func (req request) formName() string { return req.pageVerb().Name() }
+
 // address returns the URL of the page with these choices.
 func (req request) address() string {
+	return page.ActionURL(req.pageVerb(), req.targetID(), req.query())
+}
+
+func (req request) query() url.Values {
 	query := req.nodes.query()
 	for _, o := range req.chosenOptions() {
 		query.Set(o.Name, req.values[o.Name])
 	}
-	return page.ActionURL(req.Verb, req.targetID(), query)
+	if req.removal != nil && req.removal.fate != "" {
+		query.Set(fateField, req.removal.fate)
+	}
+	return query
 }
 
 // optionsJSON returns the options as the operation takes them. With confirmed set, the operation does not ask before it begins.
@@ -141,6 +159,9 @@ func (req request) optionsJSON(confirmed bool) []byte {
 func (req request) missingChoice() error {
 	if o, ok := req.optionOf(verb.FreeServers); ok && req.values[o.Name] == "" {
 		return fleet.Errorf(fleet.Invalid, "choose the %s", strings.ToLower(o.Label))
+	}
+	if req.removal != nil && req.removal.fate == "" {
+		return fleet.Errorf(fleet.Invalid, "choose what happens to the server")
 	}
 	// An empty list of nodes would select all of them.
 	if req.nodes.isPartial() && req.nodes.tickedCount() == 0 {

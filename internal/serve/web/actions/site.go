@@ -29,7 +29,9 @@ func New(r *records.Site) *Site { return &Site{Site: r} }
 func (s *Site) Pages() map[string]page.PageRoute {
 	all := map[string]page.PageRoute{}
 	for _, v := range generatedVerbs() {
-		all[pathPattern(v)] = page.Show(v.Action(), s.verbLoader(v))
+		if v.Page.Fate == "" { // the others redirect to removeNode
+			all[pathPattern(v)] = page.Show(v.Action(), s.verbLoader(v))
+		}
 	}
 	for _, b := range s.bulkActions() {
 		all[b.path] = page.Show(b.action, s.bulkLoader(b))
@@ -56,7 +58,7 @@ func (s *Site) Handlers() map[string]page.FormRoute {
 }
 
 func generatedVerbs() []verb.Verb {
-	return slices.Concat(verb.GeneratedFor(verb.Server), verb.GeneratedFor(verb.Cluster))
+	return slices.Concat(verb.GeneratedFor(verb.Server), verb.GeneratedFor(verb.Cluster), []verb.Verb{removeNode})
 }
 
 func pathPattern(v verb.Verb) string { return "/" + string(v.Target()) + "s/{ref}/" + v.Path() }

@@ -27,6 +27,7 @@ type actionData struct {
 	Loss       loss
 	Lost       string // what is lost although no name is typed, for "More"
 	Guards     []string
+	DetachURL  string // the page that only unassigns the node; "" if it is not offered
 }
 
 // loss is the section "What is lost". It is empty if no name has to be typed.
@@ -46,7 +47,7 @@ func (s *Site) verbLoader(v verb.Verb) page.Loader {
 		if o, ok := req.optionOf(verb.UploadedExtensions); ok && req.values[o.Name] == "" {
 			return page.View{}, page.RedirectError{To: req.uploadURL()}
 		}
-		d := actionData{Guards: v.Guards, MoreOpen: slices.ContainsFunc(req.chosenOptions(), func(o verb.Option) bool { return !o.Main })}
+		d := actionData{Guards: req.Guards, MoreOpen: slices.ContainsFunc(req.chosenOptions(), func(o verb.Option) bool { return !o.Main })}
 		if d.Main, d.More, err = s.loadInputs(r.Context(), req); err != nil {
 			return page.View{}, err
 		}
@@ -59,6 +60,9 @@ func (s *Site) verbLoader(v verb.Verb) page.Loader {
 		if d.Plan, err = s.loadPlan(r.Context(), req, dryRun); err != nil {
 			return page.View{}, err
 		}
+		if err := s.addRemoval(r.Context(), req, &d); err != nil {
+			return page.View{}, err
+		}
 		var lintRefresh time.Duration
 		if d.Lint, lintRefresh = s.lintPatches(r, req); lintRefresh > 0 && lintRefresh < refresh {
 			refresh = lintRefresh
@@ -67,8 +71,8 @@ func (s *Site) verbLoader(v verb.Verb) page.Loader {
 		if slices.ContainsFunc(d.Plan.Rows, func(row planRow) bool { return row.Abridged }) {
 			d.Loss.Shown = "" // the run asks the whole question
 		}
-		if !v.Wipes {
-			d.Lost = v.Loses
+		if !req.Wipes {
+			d.Lost = req.Loses
 		}
 
 		view := req.inFrame(newView(r, d, refresh))
@@ -121,9 +125,9 @@ func describeForm(req request, d actionData) page.ActionForm {
 		summary += " Draining is skipped, so pods stop with their node."
 	}
 
-	address := page.ActionURL(req.Verb, req.targetID(), nil)
+	address := page.ActionURL(req.pageVerb(), req.targetID(), nil)
 	f := page.ActionForm{
-		Name: req.Name(), Title: heading, Summary: strings.TrimSpace(req.describeVersionChange() + " " + summary), Button: heading,
+		Name: req.formName(), Title: heading, Summary: strings.TrimSpace(req.describeVersionChange() + " " + summary), Button: heading,
 		Post: address, Refresh: address, Back: req.targetURL(),
 		LosesData: len(req.losses()) > 0, Small: len(d.Main) == 0 && req.Target() == verb.Server, Disabled: d.Plan.Problem != nil,
 	}
@@ -140,7 +144,7 @@ func describeForm(req request, d actionData) page.ActionForm {
 }
 
 func describeLoss(req request, dryRun *operation.DryRunResult) loss {
-	l := loss{Form: req.Name(), Name: req.targetName(), Items: req.losses()}
+	l := loss{Form: req.formName(), Name: req.targetName(), Items: req.losses()}
 	for _, d := range knownDisks(req.server) {
 		switch o, _ := req.optionOf(verb.Disks); {
 		case !req.Wipes:

@@ -57,11 +57,37 @@ func (s *Site) loadNextSteps(ctx context.Context, op fleet.Operation, nodes []ru
 		next.Back = []page.Option{{Value: "/servers", Name: "servers"}}
 	}
 
+	billed, err := s.loadBilledOffers(ctx, v, nodes)
+	if err != nil {
+		return next, err
+	}
+	next.Offers = append(next.Offers, billed...)
 	serverOffer, err := s.loadServerOffer(ctx, v.FollowUp, nodes)
 	if len(serverOffer.Actions) > 0 {
 		next.Offers = append(next.Offers, serverOffer)
 	}
 	return next, err
+}
+
+// loadBilledOffers returns a reminder for each Cloud server that done has removed from its cluster, but not deleted.
+func (s *Site) loadBilledOffers(ctx context.Context, done verb.Verb, nodes []runNode) (all []offer, err error) {
+	if !done.Wipes || !done.StopsNode {
+		return nil, nil
+	}
+	servers, err := s.loadUntouchedServers(ctx, nodes[:min(len(nodes), page.MaxNodeRows)])
+	for _, v := range servers {
+		if v.Provider != fleet.HetznerCloud || v.Assignment.Assigned() {
+			continue
+		}
+		order, err := s.OrderOf(ctx, v)
+		if err != nil {
+			return nil, err
+		}
+		actions := page.Actions(ctx, page.Subject{Server: &v, HasOrder: order.ID != ""})
+		actions = slices.DeleteFunc(actions, func(a page.Action) bool { return a.Command != "server destroy" })
+		all = append(all, offer{Title: v.Name + " is still billed", Meaning: page.DescribeBilling(order), Actions: actions})
+	}
+	return all, err
 }
 
 // skippedNodesOffers offers to repeat a rollout that skipped nodes, if the user may start it.
