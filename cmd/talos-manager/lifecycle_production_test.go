@@ -23,6 +23,7 @@ func runProductionScenario(t *testing.T) {
 		c.upForProduction(3, "flannel")
 	})
 	l.step("deploy an application", c.deployApp)
+	l.step("cost", c.checkCost)
 	l.step("each control plane off", c.powerOffEachControlPlane)
 	l.step("a server outside the network", c.refuseSpare)
 	l.step("a dedicated server joins through the vSwitch", c.takeSpare)

@@ -113,6 +113,16 @@ func TestMetricsOmitExpectedStates(t *testing.T) {
 		wants(string(of.state), of.figure, of.want)
 	}
 
+	cost := `talos_manager_monthly_cost{cluster="demo",currency="EUR",pool="",scope="cluster"} `
+	wants("no price is known", cost, false)
+	wants("no price is known", `talos_manager_cost_incomplete{cluster="",pool="",scope="fleet"} 1`, true)
+	volumes := fleet.BilledResource{Owner: server.Assignment.ClusterID, Count: 3, Each: fleet.Price{Net: "1.5", Currency: "EUR"}}
+	bill := fleet.Bill{AccountID: server.AccountID, Resources: []fleet.BilledResource{volumes}}
+	if err := a.Store.SaveBill(t.Context(), bill); err != nil {
+		t.Fatal(err)
+	}
+	wants("some prices are known", cost+"4.5", true)
+
 	due := `talos_manager_cluster_backup_due_timestamp_seconds{cluster="`
 	wants("there is no plan", due, false)
 	for _, c := range clusters {

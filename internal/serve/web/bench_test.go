@@ -103,6 +103,7 @@ func (l *lab) benchPaths(b *testing.B, installs []fleet.Operation) []string {
 		"/clusters/prod?at=" + time.Now().UTC().Format(time.DateOnly),
 		"/clusters/prod/backup", "/clusters/prod/backup-plan", "/clusters/prod/backup-key", "/clusters/prod/restore-test", "/clusters/prod/restore-test/last",
 		"/install", "/install?" + assigned.Encode(), "/install/plan?" + url.Values{"server": assigned["server"][:5]}.Encode(), "/install/plan?" + assigned.Encode(),
+		"/cost", "/clusters/prod/cost",
 		"/installs", "/operations", page.RunURL(installs[0]), page.RunURL(installs[0]) + "/steps", page.RunURL(installs...),
 	}
 	for _, bulk := range []string{"/apply", "/power", "/uncordon", "/rescue", "/servers/assign", "/servers/vswitch"} {

@@ -29,7 +29,7 @@ func pageHits() (all []hit) {
 		{Icon: "schematic", Title: "Schematics", Detail: "System extensions and kernel arguments", Href: "/schematics"},
 		{Icon: "cluster", Title: "Rules", Detail: "Node labels and taints", Href: "/rules"},
 		{Icon: "config", Title: "Migrate patches", Detail: "Update old patches for a newer Talos version", Href: "/modernise", Keywords: "modernise"},
-		{Icon: "account", Title: "Providers", Detail: "Hetzner accounts, credentials, rate limits", Href: "/accounts", Keywords: "robot cloud ssh key orphaned resources leftovers budgets cost"},
+		{Icon: "account", Title: "Providers", Detail: "Hetzner accounts, credentials, rate limits", Href: "/accounts", Keywords: "robot cloud ssh key orphaned resources leftovers budgets"},
 		{Icon: "person", Title: "Users", Detail: "Invitations and roles", Href: "/people", Keywords: "people person invite rights permissions rbac"},
 		{Icon: "person", Title: "Profile", Detail: "Password, two-factor authentication, sessions", Href: "/profile", Keywords: "your login second factor totp 2fa mfa"},
 		{Icon: "event", Title: "Logs", Detail: "Service and kernel logs of all nodes", Href: "/logs"},
