@@ -120,9 +120,11 @@ func TestTheFirstPageLeadsToKubectl(t *testing.T) {
 	u.expectInstalls(2)
 
 	u.expect("talos-manager up second --yes", 4, "no servers are available")
-	u.reply("Location [fsn1]", "mars", "Location", "", "Server type", "cpx32", "Number of servers in cluster second [2]", "",
-		"Use the production setup?", "n", "Create 2 servers for 71.98 EUR net", "n")
-	u.expect("talos-manager up second", 2, `"mars" is not in the list`, "cpx32 4 amd64 8 GB 160 GB 35.99 EUR", "nothing was done")
+	u.reply("Locations [fsn1,nbg1,hel1]", "mars", "Locations", "", "Server type", "cpx32",
+		"Number of servers in cluster second [3]", "",
+		"Use the production setup?", "n", "Create 3 servers for 107.97 EUR net", "n")
+	u.expect("talos-manager up second", 2, `no server type is offered in "mars"`, "cpx32 in hel1",
+		"cpx32 4 amd64 8 GB 160 GB 35.99 EUR", "nothing was done")
 	u.expect("talos-manager up second --servers worker-1 --yes", 6, "it belongs to cluster first")
 
 	// The manager loses its data. A new one must leave the running nodes alone. A Cloud firewall would keep it from their rescue systems.

@@ -34,7 +34,7 @@ reached, --type, --location and --count replace the unfilled orders.
 Without a terminal, use flags. --yes never deletes data: that requires --answer with the disk's serial number, or
 --disk-policy. If an install still needs input, the exit code is 11. --yes orders servers only together with --type.`,
 		Example: `  talos-manager up
-  talos-manager up prod --type cpx32 --location fsn1 --count 5 --production
+  talos-manager up prod --type cpx32 --location fsn1,nbg1,hel1 --count 5 --production
   talos-manager up lab --type cx23 --location fsn1 --count 1 --cni cilium --patch @tune.yaml --dry-run
   HCLOUD_TOKEN=$(cat token) talos-manager up prod --servers cp-1,worker-1 --yes
   talos-manager up prod --user '#ws+abc' --password-stdin --servers all --answer smallest --answer db-1=S675NX1T364492 --yes < password`,

@@ -7,6 +7,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/placement"
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/manage/privatenet"
@@ -268,6 +269,9 @@ func chooseRoles(req AssignRequest, servers []fleet.Server, hasPlanes bool) []fl
 		roles := fleet.DefaultRoles(servers, hasPlanes)
 		for i, wanted := range req.Servers {
 			roles[i] = cmp.Or(fleet.Role(wanted.Role), roles[i])
+		}
+		if req.Reassign && !hasPlanes { // scripts rely on the first three
+			placement.SpreadRoles(roles, servers)
 		}
 		fleet.ResolveRoles(roles, hasPlanes)
 		return roles

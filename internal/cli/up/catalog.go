@@ -1,6 +1,7 @@
 package up
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,14 +13,11 @@ import (
 	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/placement"
 )
 
-const (
-	// answerNew chooses new Cloud servers where up asks for servers.
-	answerNew = "new"
-	// minMemoryGB is what Talos recommends for a control plane.
-	minMemoryGB = 4
-)
+// answerNew chooses new Cloud servers where up asks for servers.
+const answerNew = "new"
 
 // errWantsNewServers ends the questions for servers that exist.
 var errWantsNewServers = errors.New("new servers are wanted")
@@ -41,7 +39,7 @@ func (u *upRun) askForMissingCloudFlags(ctx context.Context, size int) error {
 		if err != nil {
 			return err
 		}
-		if err := u.askForLocation(ctx, catalog); err != nil {
+		if err := u.askForLocations(ctx, catalog, size == 0); err != nil {
 			return err
 		}
 		if err := u.askForType(ctx, catalog); err != nil {
@@ -52,10 +50,11 @@ func (u *upRun) askForMissingCloudFlags(ctx context.Context, size int) error {
 		return nil
 	}
 
+	proposal := strconv.Itoa(size + 1)
 	if size == 0 {
+		proposal = strconv.Itoa(placement.ControlPlanes)
 		u.Notef("\nTwo servers give you a control plane and a worker. Larger clusters get three\ncontrol planes and tolerate losing one: choose at least four to have a worker.")
 	}
-	proposal := strconv.Itoa(max(2, size+1))
 	_, err := u.askWithDefault(ctx, "Number of servers in cluster "+u.cluster.Name, proposal, func(answer string) error {
 		if f.Count, _ = strconv.Atoi(answer); f.Count <= size {
 			return fmt.Errorf("enter a number of at least %d, or press Ctrl-C to exit", size+1)
@@ -65,12 +64,14 @@ func (u *upRun) askForMissingCloudFlags(ctx context.Context, size int) error {
 	return err
 }
 
-func (u *upRun) askForLocation(ctx context.Context, catalog client.Catalog) error {
+func (u *upRun) askForLocations(ctx context.Context, catalog client.Catalog, isNew bool) error {
 	f := &u.flags.Cloud
+	isWanted := func(t client.ServerType) bool { return f.ServerType == "" || f.ServerType == t.Name }
+	types := lists.Filter(catalog.Types, isWanted)
 	var locations []string
-	for _, t := range catalog.Types {
+	for _, t := range types {
 		for _, o := range t.Offers {
-			if (f.ServerType == "" || f.ServerType == t.Name) && !slices.Contains(locations, o.Location) {
+			if !slices.Contains(locations, o.Location) {
 				locations = append(locations, o.Location)
 			}
 		}
@@ -79,13 +80,22 @@ func (u *upRun) askForLocation(ctx context.Context, catalog client.Catalog) erro
 		return nil
 	}
 
-	u.Notef("\nLocations: %s", term.StripControlChars(strings.Join(locations, ", ")))
-	location, err := u.askForOneOf(ctx, "Location", locations[0], locations)
-	f.Locations = []string{location}
+	proposal := locations[0]
+	if isNew {
+		proposal = strings.Join(placement.Locations(types), ",")
+	}
+	u.Notef("\nServers are spread across one or more of: %s", term.StripControlChars(strings.Join(locations, ", ")))
+	_, err := u.askWithDefault(ctx, "Locations", proposal, func(answer string) error {
+		f.Locations = strings.Fields(strings.ReplaceAll(answer, ",", " "))
+		if len(placement.TypesIn(types, f.Locations)) == 0 {
+			return fmt.Errorf("no server type is offered in %q: choose other locations from the list", answer)
+		}
+		return nil
+	})
 	return err
 }
 
-// askForType lists the types of the first location, the cheapest first, and proposes the cheapest that is fit for a control plane.
+// askForType lists the types that all locations have, the cheapest first, and proposes the cheapest that is fit for a control plane.
 func (u *upRun) askForType(ctx context.Context, catalog client.Catalog) (err error) {
 	f := &u.flags.Cloud
 	if f.ServerType != "" {
@@ -94,17 +104,17 @@ func (u *upRun) askForType(ctx context.Context, catalog client.Catalog) (err err
 	if len(f.Locations) == 0 {
 		return fleet.Errorf(fleet.NotFound, "no server types are available to account %s", catalog.Account)
 	}
-	types := typesSoldIn(catalog, f.Locations[0])
+	types, where := placement.TypesIn(catalog.Types, f.Locations), strings.Join(f.Locations, ", ")
 	if len(types) == 0 {
-		return fleet.Errorf(fleet.Invalid, "no server types are available in %q", f.Locations[0]).WithHint("omit --location to choose from a list")
+		return fleet.Errorf(fleet.Invalid, "no server types are available in %q", where).WithHint("omit --location to choose from a list")
 	}
 
-	u.Notef("\nServer types in %s, at current prices:", f.Locations[0])
+	u.Notef("\nServer types in %s, at current prices:", where)
 	t := term.NewTable(u.Err)
 	t.Row("  TYPE", "CPU", "MEMORY", "DISK", "NET/MONTH")
 	for _, s := range types {
 		price := s.Offers[0].Monthly.Net + " " + s.Offers[0].Monthly.Currency
-		if s.Offers[0].SoldOut {
+		if placement.IsSoldOut(s) {
 			price += " (reported as sold out)"
 		}
 		cpu := fmt.Sprintf("%d %s", s.Cores, s.Architecture)
@@ -117,31 +127,9 @@ func (u *upRun) askForType(ctx context.Context, catalog client.Catalog) (err err
 		return err
 	}
 
-	proposal := slices.IndexFunc(types, func(s client.ServerType) bool {
-		return s.MemoryGB >= minMemoryGB && s.Architecture == string(fleet.AMD64) && !s.Offers[0].SoldOut
-	})
-	f.ServerType, err = u.askForOneOf(ctx, "Server type", types[max(0, proposal)].Name, lists.Map(types, func(s client.ServerType) string { return s.Name }))
+	names := lists.Map(types, func(s client.ServerType) string { return s.Name })
+	f.ServerType, err = u.askForOneOf(ctx, "Server type", cmp.Or(placement.Type(types), names[0]), names)
 	return err
-}
-
-// typesSoldIn returns the types of a location with only that offer, the cheapest first.
-func typesSoldIn(catalog client.Catalog, location string) (types []client.ServerType) {
-	for _, t := range catalog.Types {
-		if i := slices.IndexFunc(t.Offers, func(o client.Offer) bool { return o.Location == location }); i >= 0 {
-			t.Offers = t.Offers[i : i+1]
-			types = append(types, t)
-		}
-	}
-	slices.SortStableFunc(types, func(a, b client.ServerType) int {
-		switch x, y := fleet.Price(a.Offers[0].Monthly), fleet.Price(b.Offers[0].Monthly); {
-		case x.Exceeds(y):
-			return 1
-		case y.Exceeds(x):
-			return -1
-		}
-		return 0
-	})
-	return types
 }
 
 func (u *upRun) askForOneOf(ctx context.Context, question, proposal string, choices []string) (string, error) {

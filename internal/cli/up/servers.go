@@ -14,6 +14,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/cli/clierr"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/placement"
 )
 
 // serverChoice is what up adds to a cluster.
@@ -52,7 +53,7 @@ func (u *upRun) chooseAdditions(ctx context.Context, members []client.Server, is
 		return c, err
 	}
 
-	c.planes = proposeControlPlanes(members, c.added, isNew)
+	c.planes = proposeControlPlanes(members, c.added, isNew, u.mayAskForOrders())
 	if isNew && u.IsInteractive() && !u.flags.Yes && len(members)+len(c.added) > 1 {
 		c.planes, err = u.askForControlPlanes(ctx, c, asks)
 	}
@@ -281,11 +282,13 @@ func (u *upRun) askUntilValid(ctx context.Context, c serverChoice, question stri
 }
 
 // proposeControlPlanes returns the added servers that become control planes by default. If an interrupted run has assigned only
-// some servers of a new cluster, it completes the proposal of that run.
-func proposeControlPlanes(members, added []client.Server, isNew bool) (planes []client.Server) {
+// some servers of a new cluster, it completes the proposal of that run. spread prefers separate data centers;
+// scripts rely on the first three servers.
+func proposeControlPlanes(members, added []client.Server, isNew, spread bool) (planes []client.Server) {
 	assigned := lists.Map(members, func(s client.Server) fleet.Role { return fleet.Role(s.Assignment.Role) })
-	roles := proposeRoles(added, slices.Contains(assigned, fleet.ControlPlane))
-	if all := proposeRoles(slices.Concat(members, added), false); isNew && slices.Equal(all[:len(members)], assigned) {
+	roles := proposeRoles(added, slices.Contains(assigned, fleet.ControlPlane), spread)
+	all := proposeRoles(slices.Concat(members, added), false, spread)
+	if isNew && slices.Equal(all[:len(members)], assigned) {
 		roles = all[len(members):]
 	}
 	for i, s := range added {
@@ -296,8 +299,14 @@ func proposeControlPlanes(members, added []client.Server, isNew bool) (planes []
 	return planes
 }
 
-func proposeRoles(servers []client.Server, hasPlanes bool) []fleet.Role {
-	roles := fleet.DefaultRoles(lists.Map(servers, func(s client.Server) fleet.Server { return fleet.Server{Name: s.Name} }), hasPlanes)
+func proposeRoles(chosen []client.Server, hasPlanes, spread bool) []fleet.Role {
+	servers := lists.Map(chosen, func(s client.Server) fleet.Server {
+		return fleet.Server{Name: s.Name, Location: s.Location}
+	})
+	roles := fleet.DefaultRoles(servers, hasPlanes)
+	if spread {
+		placement.SpreadRoles(roles, servers)
+	}
 	fleet.ResolveRoles(roles, hasPlanes)
 	return roles
 }

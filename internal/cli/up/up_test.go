@@ -56,7 +56,7 @@ func TestAnInterruptedUpProposesTheSameControlPlanes(t *testing.T) {
 		{"stopped after the one that its name chose", "cp-1:controlplane", "a b", true, ""},
 		{"a running cluster gets workers", "a:controlplane", "b c d", false, ""},
 	} {
-		if got := strings.Join(namesOf(proposeControlPlanes(serversNamed(c.members), serversNamed(c.added), c.isNew)), " "); got != c.want {
+		if got := strings.Join(namesOf(proposeControlPlanes(serversNamed(c.members), serversNamed(c.added), c.isNew, false)), " "); got != c.want {
 			t.Errorf("%s: got %q, want %q", c.why, got, c.want)
 		}
 	}
@@ -192,6 +192,17 @@ func TestPatternsLeaveOutServersThatDoNotAnswer(t *testing.T) {
 		found, err := u.findServers(t.Context(), serverChoice{free: serversNamed("a b"), added: serversNamed(added)}, []string{"all"})
 		if got := strings.Join(namesOf(found), " "); err != nil || got != want {
 			t.Errorf("with %q chosen by name: got %q, want %q: %v", added, got, want, err)
+		}
+	}
+}
+
+func TestOnlyPromptsSpreadControlPlanes(t *testing.T) {
+	servers := []client.Server{
+		{Name: "a", Location: "fsn1"}, {Name: "b", Location: "fsn1"}, {Name: "c", Location: "nbg1"}, {Name: "d", Location: "hel1"},
+	}
+	for spread, want := range map[bool]string{true: "a c d", false: "a b c"} {
+		if got := strings.Join(namesOf(proposeControlPlanes(nil, servers, true, spread)), " "); got != want {
+			t.Errorf("spread %t: got %s, want %s", spread, got, want)
 		}
 	}
 }

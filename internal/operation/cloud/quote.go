@@ -4,13 +4,16 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/placement"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
 )
@@ -91,7 +94,7 @@ func (o *Operations) quote(ctx context.Context, n client.NewServers) (q quote, e
 	}
 	q.Seconds = int(math.Ceil((o.Paced(creationTime) + install).Seconds()))
 
-	notes, err := o.controlPlaneNotes(ctx, p.Cluster, n.ControlPlanes)
+	notes, err := o.controlPlaneNotes(ctx, p, q.Servers[:n.ControlPlanes])
 	q.Notes = append(q.Notes, notes...)
 	return q, err
 }
@@ -181,19 +184,50 @@ func (o *Operations) addToQuote(ctx context.Context, q *quote, p manage.Purchase
 }
 
 // controlPlaneNotes warns if the added control planes give less availability than users expect.
-func (o *Operations) controlPlaneNotes(ctx context.Context, c fleet.Cluster, added int) (notes []string, err error) {
+func (o *Operations) controlPlaneNotes(
+	ctx context.Context, p manage.Purchase, added []client.QuotedServer,
+) (notes []string, err error) {
+	c := p.Cluster
 	planes, err := o.countControlPlanes(ctx, c.ID, nil)
-	if err != nil || added == 0 {
+	if err != nil || len(added) == 0 {
 		return nil, err
 	}
-	total := planes.expected() + added
+	total := planes.expected() + len(added)
 	if total%2 == 0 {
 		notes = append(notes, fmt.Sprintf("Cluster %s will have %d control planes, which tolerate no more failures than %d.", c.Name, total, total-1))
 	}
 	if total >= 3 && c.HasSingleEndpoint(planes.assigned) {
 		notes = append(notes, fleet.SingleEndpointWarning(c.Name))
 	}
-	return notes, nil
+	return append(notes, locationNotes(p.Catalog, planes.assigned, added)...), nil
+}
+
+// locationNotes warns if the control planes would be too close together, or too far apart.
+func locationNotes(catalog provider.Catalog, existing []fleet.Server, added []client.QuotedServer) (notes []string) {
+	all := lists.Map(existing, func(s fleet.Server) string { return s.Location })
+	for _, s := range added {
+		all = append(all, s.Location)
+	}
+	counts, zones := map[string]int{}, map[string]bool{}
+	for _, location := range all {
+		counts[location]++
+		if offer, err := catalog.FindBalancer(placement.CloudLocation(location)); err == nil {
+			zones[offer.Zone] = true
+		}
+	}
+
+	holdsQuorum := func(s client.QuotedServer) bool { return 2*counts[s.Location] >= len(all) }
+	if i := slices.IndexFunc(added, holdsQuorum); i >= 0 && len(all) >= placement.ControlPlanes {
+		notes = append(notes, fmt.Sprintf("%d of %d control planes will be in one data center, %s. "+
+			"An outage there takes the cluster down. To avoid that, use three locations of one network zone.",
+			counts[added[i].Location], len(all), added[i].Location))
+	}
+	if len(zones) > 1 {
+		notes = append(notes, fmt.Sprintf("The control planes will span network zones (%s). "+
+			"That latency slows etcd writes and can trigger leader elections. Use locations of one zone.",
+			strings.Join(slices.Sorted(maps.Keys(zones)), ", ")))
+	}
+	return notes
 }
 
 // describeLimits says what the servers count against the project's limits, which Hetzner's API does not report.
