@@ -16,6 +16,7 @@ type ChecklistItem struct {
 	Meaning    string // whole sentences
 	Blocked    string // when it can be done, if not now: "After the first backup"
 	ServerID   string // the control plane that should be replaced
+	Surplus    bool   // ServerID needs no replacement: etcd tolerates as many failures without it
 }
 
 // Checklist returns the precautions of a cluster, the most important first, without the dismissed ones. It returns nil until the
@@ -153,6 +154,7 @@ func dataCentresItem(cluster string, planes []fleet.Server) ChecklistItem {
 		}
 		item.Title = fmt.Sprintf("%s control planes of %s are in one data center, %s", count, cluster, fullest)
 		item.Meaning, item.ServerID = "A power outage there takes "+cluster+" down.", together[len(together)-1].ID
+		item.Surplus = len(planes)%2 == 0
 	case len(byLocation[""]) == 0: // servers that were added by address have no location
 		item.Done, item.Title = true, fmt.Sprintf("The control planes of %s are in %d data centers", cluster, len(byLocation))
 		item.Meaning = "It survives a power outage in one."

@@ -24,7 +24,7 @@ func TestEveryFieldHasAnInput(t *testing.T) {
 		action  string
 		pages   []string
 	}{
-		{client.NewCluster{}, "/clusters", []string{"/clusters"}},
+		{client.NewCluster{}, "/clusters", []string{importSecretsPath}},
 		{client.ClusterChange{}, cluster + "/change", []string{cluster + "/settings"}},
 		{client.Policy{}, cluster + "/policy", []string{cluster + "/settings"}},
 		{client.NewServer{}, "/servers/add", []string{"/servers/add"}},
@@ -36,6 +36,9 @@ func TestEveryFieldHasAnInput(t *testing.T) {
 	} {
 		// No input, two buttons that appear after a refusal, and a gate's check, which its other fields imply.
 		inputs := []string{"", "nextInstall", "modernise", "check"}
+		if c.action == "/clusters" { // imported secrets rule out the firewall, which the wizard offers
+			inputs = append(inputs, "firewall")
+		}
 		for _, path := range c.pages {
 			inputs = append(inputs, l.get(t, path, http.StatusOK).inputNames(c.action)...)
 		}

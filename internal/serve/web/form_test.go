@@ -26,13 +26,9 @@ func TestTheFirstClusterIsMadeByFormsAlone(t *testing.T) {
 	p.assertText(t, "Added robot: it lists 1 server")
 	p = l.submit(t, p, "/accounts", url.Values{"name": {"cloud"}, "provider": {"hetzner_cloud"}, "token": {cloudToken}}, http.StatusOK)
 	p.assertText(t, "Added cloud: it lists 1 server")
-	l.get(t, "/", http.StatusOK).assertText(t, "Found 2 servers", "Select servers")
+	l.get(t, "/", http.StatusOK).assertText(t, "Found 2 servers", "Create cluster")
 
-	p = l.get(t, "/clusters", http.StatusOK)
-	if endpoint := defaultFormValues(p.form(t, "/clusters")).Get("endpoint"); !strings.HasPrefix(endpoint, "https://") {
-		t.Errorf("no endpoint is proposed, though a server is named control-plane-1: %q", endpoint)
-	}
-	p = l.submit(t, p, "/clusters", url.Values{"name": {"prod"}}, http.StatusOK)
+	p = l.postCluster(t, url.Values{"name": {"prod"}, "endpoint": {"https://198.51.100.7:6443"}}, http.StatusOK)
 	p.assertText(t, "Created prod", "Add nodes…")
 	if again := l.get(t, p.path, http.StatusOK); strings.Contains(again.text(), "Created prod. Add") {
 		t.Error("what was done is said twice")
@@ -70,8 +66,7 @@ func TestARefusedFormKeepsWhatWasTyped(t *testing.T) {
 		t.Error("the password is written into the page")
 	}
 
-	p = l.submit(t, l.get(t, "/clusters", http.StatusOK), "/clusters",
-		url.Values{"name": {"prod"}, "endpoint": {"api.example.com"}}, http.StatusUnprocessableEntity)
+	p = l.postCluster(t, url.Values{"name": {"prod"}, "endpoint": {"api.example.com"}}, http.StatusUnprocessableEntity)
 	p.assertText(t, `endpoint "api.example.com"`, "use https://HOST:6443")
 	p = l.submit(t, p, "/clusters", url.Values{"name": {"prod"}, "secrets": {"very: secret"}}, http.StatusUnprocessableEntity)
 	p.assertText(t, "Secrets bundle", "talosctl gen secrets")
@@ -286,7 +281,7 @@ func TestOtherSitesCannotSendForms(t *testing.T) {
 
 func (l *lab) createProdCluster(t *testing.T) fleet.Cluster {
 	t.Helper()
-	p := l.submit(t, l.get(t, "/clusters", http.StatusOK), "/clusters", url.Values{"name": {"prod"}, "endpoint": {"https://198.51.100.7:6443"}}, http.StatusOK)
+	p := l.postCluster(t, url.Values{"name": {"prod"}, "endpoint": {"https://198.51.100.7:6443"}}, http.StatusOK)
 	p.assertText(t, "prod")
 	c, err := l.store.Cluster(t.Context(), "prod")
 	must(t, err)

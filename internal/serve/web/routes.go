@@ -117,6 +117,8 @@ func (s *site) pages() map[string]page.PageRoute {
 		"/run":                   page.Show("list-operations", s.ops.LoadRunPage),
 
 		"/clusters":                   page.Show("list-clusters", s.clusters.LoadListPage),
+		"/create-cluster":             page.Show("create-cluster", s.clusters.LoadCreatePage),
+		"/create-cluster/secrets":     page.Show("create-cluster", s.clusters.LoadImportSecretsPage),
 		"/clusters/adopt":             page.Show("create-cluster", s.clusters.LoadAdoptClusterPage),
 		"/clusters/{ref}":             page.Show("show-cluster", s.clusters.LoadOverviewPage),
 		"/clusters/{ref}/cost":        page.Show("show-cluster-cost", s.clusters.LoadCostPage),

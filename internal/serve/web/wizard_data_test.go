@@ -39,5 +39,8 @@ func (l *lab) seedWizardPages(t testing.TB) []string {
 
 	read := url.Values{"server": q["server"][:2], "policy": {"wipe-all"}, "dry": {q.Get("server")}}
 	q.Add("server", "server-2")
-	return []string{"/install", "/installs", "/servers/add", "/servers/add?server=" + q.Get("server"), "/install?" + q.Encode(), "/install/plan?" + q.Encode(), "/install/plan?" + read.Encode()}
+	return []string{
+		"/create-cluster", importSecretsPath,
+		"/install", "/installs", "/servers/add", "/servers/add?server=" + q.Get("server"), "/install?" + q.Encode(), "/install/plan?" + q.Encode(), "/install/plan?" + read.Encode(),
+	}
 }

@@ -27,6 +27,7 @@ type actionData struct {
 	Loss       loss
 	Lost       string // what is lost although no name is typed, for "More"
 	Guards     []string
+	OrderURL   string // orders a Cloud server instead of choosing an unassigned one; "" if that is not offered
 	DetachURL  string // the page that only unassigns the node; "" if it is not offered
 }
 
@@ -56,6 +57,7 @@ func (s *Site) verbLoader(v verb.Verb) page.Loader {
 			return req.noExtensionView(), nil
 		}
 
+		d.OrderURL = req.orderURL()
 		dryRun, refresh := s.checkRequest(r, req)
 		if d.Plan, err = s.loadPlan(r.Context(), req, dryRun); err != nil {
 			return page.View{}, err
@@ -79,6 +81,16 @@ func (s *Site) verbLoader(v verb.Verb) page.Loader {
 		view.Address, view.Commands = req.address(), []page.Command{req.command(d.Form.Title)}
 		return view, nil
 	}
+}
+
+// orderURL returns the form that orders the successor of a control plane. That joins first, so etcd must be healthy.
+func (req request) orderURL() string {
+	v := req.server
+	_, replaces := req.optionOf(verb.FreeServers)
+	if !replaces || v.Assignment.Role != fleet.ControlPlane || v.State != fleet.Ready {
+		return ""
+	}
+	return page.CreateServersPath + "?cluster=" + req.cluster.ID + "&replace=" + v.ID
 }
 
 // inFrame gives a view the title of the request's verb, and the breadcrumb of its target.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
+	"github.com/talos-manager/talos-manager/internal/serve/web/records"
 )
 
 // pageHits returns the pages that belong to no record.
@@ -48,10 +49,9 @@ func taskHits() []hit {
 		{Icon: "do", Title: "Sync all accounts", Detail: "Refresh the server list from all providers", Post: "/servers/sync", Keywords: "refresh"},
 		{Icon: "do", Title: "Install Talos on servers", Href: "/install", Keywords: "wizard new"},
 		{Icon: "do", Title: "Create Cloud servers", Href: page.CreateServersPath, Keywords: "order buy new add hetzner types prices"},
-		{Icon: "do", Title: "Create a cluster of new Cloud servers", Href: page.CreateServersPath + "?new=true", Keywords: "order buy hetzner"},
 		{Icon: "do", Title: "Boot servers into the rescue system", Href: "/rescue"},
 		{Icon: "do", Title: "Add a server manually", Href: "/servers/add", Keywords: "other provider new by hand its address"},
-		{Icon: "do", Title: "Create a cluster", Href: "/clusters#new-cluster", Needs: "create-cluster", Keywords: "new add"},
+		{Icon: "do", Title: "Create cluster", Href: records.CreateClusterPath, Keywords: "a new add import"},
 		{Icon: "do", Title: "Adopt a running cluster", Href: "/clusters/adopt", Keywords: "take over import"},
 		{Icon: "do", Title: "Create a config", Href: "/configs#new-config", Needs: "create-config", Keywords: "new add"},
 		{Icon: "do", Title: "Create a schematic", Href: "/schematics/new", Keywords: "new add extension"},

@@ -1,6 +1,7 @@
 package installs
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"slices"
@@ -21,6 +22,7 @@ import (
 type installsData struct {
 	Chosen     []string // ids from the address; empty for the current and recent installs
 	Progress   progress.BatchProgress
+	Order      orderData
 	Cards      []installCard
 	Stops      []progress.StopData     // installs that stopped for the same reason, or ask the same question
 	Bootstraps []progress.OperationRow // the newest of each cluster
@@ -37,7 +39,7 @@ type installCard struct {
 	Phases []phaseProgress
 }
 
-// LoadInstallsPage loads the page that follows installs.
+// LoadInstallsPage loads the page that follows installs. An order stands for the installs of its Cloud servers.
 func (s *Site) LoadInstallsPage(r *http.Request) (page.View, error) {
 	ctx := r.Context()
 	d := installsData{Chosen: r.URL.Query()["operation"]}
@@ -45,13 +47,20 @@ func (s *Site) LoadInstallsPage(r *http.Request) (page.View, error) {
 	if err != nil {
 		return page.View{}, err
 	}
-	if d.Progress, err = s.ops.SummarizeBatch(ctx, all); err != nil {
+	if len(all) == 1 && all[0].Kind == verb.Order.Kind {
+		if d.Order, all, err = s.loadOrder(ctx, all[0]); err != nil {
+			return page.View{}, err
+		}
+	}
+	counted := slices.Concat(all, d.Order.standIns)
+	if d.Progress, err = s.ops.SummarizeBatch(ctx, counted); err != nil {
 		return page.View{}, err
 	}
-	if err := s.loadResult(ctx, &d, all); err != nil {
+	d.Progress.TimeLeft = cmp.Or(d.Order.timeLeft, d.Progress.TimeLeft)
+	if err := s.loadResult(ctx, &d, counted); err != nil {
 		return page.View{}, err
 	}
-	if len(all) >= progress.MinBatchSize {
+	if len(counted) >= progress.MinBatchSize {
 		return s.loadManyInstalls(r, d, all)
 	}
 	if err := s.loadCards(ctx, &d, all); err != nil {
@@ -70,13 +79,14 @@ func installsView(d installsData, parts []page.Part) page.View {
 		page.NewPart("installs-result", d.Result, resultCard),
 		d.Causes,
 		d.Checklist,
+		page.NewPart("installs-order", d.Order, orderSection),
 		{ID: "installs-stops", Key: page.HashKey(d.Stops), Component: progress.StopsCard("installs-stops", d.Stops)},
 	}, parts...)
 	return page.View{
 		Title: "Installs", Section: "/operations", Crumbs: []page.Crumb{{Name: "Operations", Href: "/operations"}}, Address: progress.InstallsURL(d.Chosen...),
 		Body: func([]fleet.LogLine) templ.Component { return installsPage(d) }, Parts: parts,
 		ReloadOn: func(c store.Change) bool {
-			return page.MatchTables("servers", "clusters")(c) || records.AffectsChecklist(c)
+			return page.MatchTables("servers", "clusters", "orders")(c) || records.AffectsChecklist(c)
 		},
 		RefreshInterval: page.CauseRefreshInterval,
 		Sheet:           func() (page.Sheet, error) { return installsSheet(d.Cards), nil },

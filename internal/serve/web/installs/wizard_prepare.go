@@ -74,7 +74,11 @@ func (s *Site) assignServers(r *http.Request, servers []fleet.Server) records.Bu
 	ids := records.ServerIDs(servers)
 	req := client.AssignRequest{Cluster: r.PostFormValue("target")}
 	if req.Cluster == "" {
-		req.NewCluster = readNewCluster(r)
+		n, err := field.ReadForm[client.NewCluster](r.PostForm)
+		if err != nil {
+			return records.BulkResult{Err: err}
+		}
+		req.NewCluster = &n
 	}
 	for _, id := range ids { // servers on other pages of the list have no field, and get their default role
 		req.Servers = append(req.Servers, client.ServerRole{Server: id, Role: r.PostFormValue("role-" + id)})
@@ -86,14 +90,6 @@ func (s *Site) assignServers(r *http.Request, servers []fleet.Server) records.Bu
 	}
 	r.PostForm.Set("target", added.Cluster.ID) // a rejected form must not create the cluster again
 	return s.ForEachServer(r, ids, func(v fleet.Server) error { return added.Members[slices.Index(ids, v.ID)].Err })
-}
-
-func readNewCluster(r *http.Request) *client.NewCluster {
-	value := func(name string) string { return strings.TrimSpace(r.PostFormValue(name)) }
-	return &client.NewCluster{
-		Name: value("name"), Endpoint: value("endpoint"), TalosVersion: value("talos"), KubernetesVersion: value("kubernetes"),
-		Schematic: value("schematic"), PrivateNetwork: value("privateNetwork"), Firewall: field.IsTrue(value("firewall")),
-	}
 }
 
 // readDisks boots the rescue system on the servers that wanted accepts.

@@ -82,6 +82,7 @@ func (s *Site) LoadServersPage(r *http.Request) (page.View, error) {
 }
 
 // loadClusterChoice reads the clusters and proposes one: the cluster ref, else the servers' cluster, else the only one.
+// Without a cluster or servers, the wizard is a step of "Create cluster", and proposes a new one.
 func (s *Site) loadClusterChoice(ctx context.Context, d *serversData, ref string) error {
 	all, err := s.Store.Clusters(ctx)
 	if err != nil {
@@ -98,7 +99,8 @@ func (s *Site) loadClusterChoice(ctx context.Context, d *serversData, ref string
 		return err
 	}
 	id, _ := commonCluster(d.Servers)
-	if i := slices.IndexFunc(all, func(c fleet.Cluster) bool { return c.ID == id || len(all) == 1 }); i >= 0 {
+	joinsOnly := len(all) == 1 && (len(d.Servers) > 0 || !page.MayPost(ctx, "/clusters"))
+	if i := slices.IndexFunc(all, func(c fleet.Cluster) bool { return c.ID == id || joinsOnly }); i >= 0 {
 		d.Cluster = all[i]
 	}
 

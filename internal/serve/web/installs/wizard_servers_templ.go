@@ -420,7 +420,7 @@ func serverRows(d serversData) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		if slices.Contains(d.Roles, fleet.AutomaticRole) {
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 33, "<p class=\"hint\">With the “Automatic” role, the first three selected servers become control planes, or only the first if you select fewer.</p>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 33, "<p class=\"hint\">With the “Automatic” role, three servers become control planes, in separate data centers if possible. With fewer servers, only the first does.</p>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -924,7 +924,7 @@ func clusterFields(d serversData) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = page.TextField(page.Field{Form: serversForm, Name: "endpoint", Label: "Kubernetes endpoint", Placeholder: "The first control plane", Hint: "Or a DNS name or load balancer, such as https://api.example.com:6443. You can change it later."}).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.TextField(page.Field{Form: serversForm, Name: "endpoint", Label: "Kubernetes endpoint", Placeholder: "The first control plane", Hint: "High availability needs a DNS name or load balancer, such as https://api.example.com:6443. You can change it later."}).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -956,19 +956,11 @@ func clusterFields(d serversData) templ.Component {
 					if templ_7745c5c3_Err != nil {
 						return templ_7745c5c3_Err
 					}
-					templ_7745c5c3_Err = page.TextField(page.Field{Form: serversForm, Name: "talos", Label: "Talos", Placeholder: d.New.Talos}).Render(ctx, templ_7745c5c3_Buffer)
+					templ_7745c5c3_Err = records.VersionFields(serversForm, d.New).Render(ctx, templ_7745c5c3_Buffer)
 					if templ_7745c5c3_Err != nil {
 						return templ_7745c5c3_Err
 					}
-					templ_7745c5c3_Err = page.TextField(page.Field{Form: serversForm, Name: "kubernetes", Label: "Kubernetes", Placeholder: d.New.Kubernetes}).Render(ctx, templ_7745c5c3_Buffer)
-					if templ_7745c5c3_Err != nil {
-						return templ_7745c5c3_Err
-					}
-					templ_7745c5c3_Err = page.SelectField(page.Field{Form: serversForm, Name: "schematic", Label: "Schematic", Options: d.New.Schematics}).Render(ctx, templ_7745c5c3_Buffer)
-					if templ_7745c5c3_Err != nil {
-						return templ_7745c5c3_Err
-					}
-					templ_7745c5c3_Err = page.TextField(page.Field{Form: serversForm, Name: "privateNetwork", Label: "Private network", Hint: "Optional. A CIDR such as 10.0.0.0/16. Each server gets an address in it."}).Render(ctx, templ_7745c5c3_Buffer)
+					templ_7745c5c3_Err = records.ClusterOptionFields(serversForm, d.New).Render(ctx, templ_7745c5c3_Buffer)
 					if templ_7745c5c3_Err != nil {
 						return templ_7745c5c3_Err
 					}

@@ -51,8 +51,12 @@ func (s *Site) LoadOperationPage(r *http.Request) (page.View, error) {
 		return page.View{}, err
 	}
 	filter, isRollout := parseLogFilter(r.URL.Query()), verb.ByKind(op.Kind).IsRollout()
-	if isRollout && filter.query() != "" {
+	isOrder := op.Kind == verb.Order.Kind
+	if (isRollout || isOrder) && filter.query() != "" {
 		return page.View{}, page.RedirectError{To: stepsURL(op.ID) + filter.query()}
+	}
+	if isOrder {
+		return page.View{}, page.RedirectError{To: page.RunURL(op)}
 	}
 	d, err := s.loadOperation(r.Context(), op)
 	if err != nil {
@@ -71,9 +75,6 @@ func (s *Site) LoadOperationPage(r *http.Request) (page.View, error) {
 			page.NewPart("operation-controls", d.Controls, controlPanels), d.BackupKey,
 		),
 		ReloadOn: func(c store.Change) bool {
-			if op.Kind == verb.Order.Kind && (c.Table == "orders" || c.Table == "operations") {
-				return true
-			}
 			return c.Table == "events" || c.Table == "servers" && c.ID == op.ServerID || (c.Table == "clusters" || c.Table == "backups") && c.ID == op.ClusterID
 		},
 		Sheet:    func() (page.Sheet, error) { return stepsSheet(op), nil },
@@ -124,9 +125,6 @@ func (s *Site) loadOperation(ctx context.Context, op fleet.Operation) (d operati
 		if d.Nodes, err = s.loadNodeList(ctx, fleet.FormatCount(len(rollout.Nodes), "node"), rollout.Nodes); err != nil {
 			return d, err
 		}
-	}
-	if err := s.showOrders(ctx, op, &d); err != nil {
-		return d, err
 	}
 	if d.Heading.Status.Tone == page.Working && !repeatsNodes(op) {
 		d.Nodes.TimeLeft = d.Run.Rate

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/a-h/templ"
+
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
@@ -21,6 +23,7 @@ type catalog struct {
 	Problem  *page.Notice  // why there is nothing to choose
 
 	Currency  string
+	Types     []client.ServerType
 	Families  []family
 	Locations []string
 }
@@ -34,7 +37,8 @@ type family struct {
 type typeRow struct {
 	Name, Size string
 	Prices     []priceLine // the lowest first
-	SoldOut    []string    // locations
+	Locations  []string
+	SoldOut    []string // locations
 }
 
 type priceLine struct {
@@ -100,6 +104,7 @@ func (s *Site) defaultProject(ctx context.Context, projects []page.Option, clust
 
 func (c *catalog) addTypes(types []client.ServerType) {
 	c.Families = []family{{Name: "Shared vCPU"}, {Name: "Dedicated vCPU"}, {Name: "Arm"}}
+	c.Types = types
 	offered := map[string]int{}
 	for _, t := range types {
 		if len(t.Offers) == 0 {
@@ -136,6 +141,7 @@ func newTypeRow(t client.ServerType) typeRow {
 			i, row.Prices = len(row.Prices), append(row.Prices, priceLine{Price: price})
 		}
 		row.Prices[i].Locations = append(row.Prices[i].Locations, offer.Location)
+		row.Locations = append(row.Locations, offer.Location)
 		if offer.SoldOut {
 			row.SoldOut = append(row.SoldOut, offer.Location)
 		}
@@ -154,16 +160,14 @@ func comparePrices(a, b priceLine) int {
 	return 0
 }
 
-func (f family) has(name string) bool {
-	return slices.ContainsFunc(f.Types, func(t typeRow) bool { return t.Name == name })
+// filterAttributes hide a type unless all ticked locations offer it. forms.js updates them when the ticks change.
+func (t typeRow) filterAttributes(ticked []string) templ.Attributes {
+	lacksType := func(location string) bool { return !slices.Contains(t.Locations, location) }
+	return templ.Attributes{"data-locations": strings.Join(t.Locations, " "), "hidden": slices.ContainsFunc(ticked, lacksType)}
 }
 
-func (c catalog) typeOptions(first page.Option) []page.Option {
-	all := []page.Option{first}
-	for _, f := range c.Families {
-		all = page.BuildOptions(all, f.Types, func(t typeRow) page.Option { return page.Option{Value: t.Name, Name: t.Name + ": " + t.Size} })
-	}
-	return all
+func (f family) has(name string) bool {
+	return slices.ContainsFunc(f.Types, func(t typeRow) bool { return t.Name == name })
 }
 
 // locationsAfter returns all locations, the chosen ones first, so that a form keeps their order.

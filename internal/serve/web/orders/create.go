@@ -15,6 +15,7 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/field"
+	"github.com/talos-manager/talos-manager/internal/fleet/placement"
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
@@ -58,11 +59,12 @@ func (s *Site) LoadCreatePage(r *http.Request) (page.View, error) {
 	address := url.Values{"new": {"true"}}
 	if len(clusters) == 0 || field.IsTrue(given.Get("new")) {
 		d.Form.Title, d.Form.Summary = "New Cloud cluster", "The manager orders the servers at Hetzner, installs Talos, and bootstraps the cluster."
+		d.Form.Back = records.CreateClusterPath
 		d.New, err = s.LoadClusterDefaults(ctx, clusters)
 	} else {
 		d.Clusters = page.BuildOptions(nil, clusters, func(c fleet.Cluster) page.Option { return page.Option{Value: c.ID, Name: c.Name} })
 		c, err = s.Store.Cluster(ctx, cmp.Or(given.Get("cluster"), clusters[0].ID))
-		address = url.Values{"cluster": {c.ID}}
+		address = url.Values{"cluster": {c.ID}, "replace": given["replace"]}
 	}
 	if err != nil {
 		return page.View{}, err
@@ -81,6 +83,9 @@ func (s *Site) LoadCreatePage(r *http.Request) (page.View, error) {
 	if d.Catalog.Problem == nil {
 		if d.Values = given; r.Method != http.MethodPost {
 			d.Values, err = s.proposeServers(ctx, c, d.Catalog)
+		}
+		if err == nil && given.Has("replace") {
+			err = s.proposeReplacement(ctx, &d, c, given.Get("replace"))
 		}
 		if c.ID == "" && page.MayPost(ctx, "/clusters") { // they may belong to clusters that others cannot see
 			d.Balancers, d.BalancerHint = s.loadBalancerOptions(ctx, d.Catalog.Account.ID)
@@ -113,6 +118,8 @@ func (s *Site) loadBalancerOptions(ctx context.Context, accountID string) (optio
 func (s *Site) proposeServers(ctx context.Context, c fleet.Cluster, listed catalog) (url.Values, error) {
 	values := url.Values{"cluster": {c.ID}, "controlPlanes": {"3"}, "workers": {"2"}, "location": listed.Locations[:min(1, len(listed.Locations))]}
 	if c.ID == "" {
+		values["location"] = placement.Locations(listed.Types)
+		values.Set("type", placement.Type(placement.TypesIn(listed.Types, values["location"])))
 		return values, nil
 	}
 	orders, err := s.Store.Orders(ctx, store.OrderFilter{ClusterID: c.ID, Open: true})

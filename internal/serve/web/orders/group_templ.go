@@ -156,7 +156,7 @@ func groupPage(d groupData) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = typeField(groupForm, d.Catalog, d.Values.Get("type")).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = typeField(groupForm, d.Catalog, d.Values).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}

@@ -9,7 +9,7 @@ import "github.com/a-h/templ"
 import templruntime "github.com/a-h/templ/runtime"
 
 // CreatePanel holds the form for a new record. Every list page opens it with a button at the top right, and anchors such as
-// #new-cluster link to it. Pages open it while they have no records.
+// #new-config link to it. Pages open it while they have no records.
 func CreatePanel(form, title string, open bool) templ.Component {
 	return templruntime.GeneratedTemplate(func(templ_7745c5c3_Input templruntime.GeneratedComponentInput) (templ_7745c5c3_Err error) {
 		templ_7745c5c3_W, ctx := templ_7745c5c3_Input.Writer, templ_7745c5c3_Input.Context

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 )
 
 // RedirectToRun redirects to the page that shows the operations that a form has just started.
@@ -25,6 +26,9 @@ func RunURL(ops ...fleet.Operation) string {
 	case 0:
 		return "/operations"
 	case 1:
+		if ops[0].Kind == verb.Order.Kind {
+			return "/installs?operation=" + ops[0].ID
+		}
 		return "/operations/" + ops[0].ID
 	}
 

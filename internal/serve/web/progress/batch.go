@@ -17,7 +17,8 @@ import (
 // BatchProgress is the combined progress of many installs. BatchBar renders it.
 type BatchProgress struct {
 	States   page.Shares
-	TimeLeft string // e.g. "about 2 h 10 min"; "" if unknown or idle
+	Phases   page.Shares // the bar: a running install fills only the phases that it has completed
+	TimeLeft string      // e.g. "about 2 h 10 min"; "" if unknown or idle
 }
 
 // MinBatchSize is the number of installs from which pages show a bar and squares instead of each install's phases.
@@ -79,9 +80,17 @@ func InstallShare(op fleet.Operation) page.Share {
 
 func (s *Site) SummarizeBatch(ctx context.Context, all []fleet.Operation) (batch BatchProgress, err error) {
 	for _, op := range all {
-		batch.States.Add(InstallShare(op))
+		state := InstallShare(op)
+		batch.States.Add(state)
+		completed := verb.InstallPhaseIndex(op.Step)
+		for phase := range verb.InstallPhases() {
+			if state.Tone == page.Working && phase >= completed {
+				state.Tone = ""
+			}
+			batch.Phases.Add(page.Share{Tone: state.Tone})
+		}
 	}
-	batch.States = batch.States.Sorted()
+	batch.States, batch.Phases = batch.States.Sorted(), batch.Phases.Sorted()
 	batch.TimeLeft, err = s.estimateTimeLeft(ctx, all)
 	return batch, err
 }
@@ -104,7 +113,8 @@ func (s *Site) estimateTimeLeft(ctx context.Context, all []fleet.Operation) (str
 	s.ends.mu.Lock()
 	defer s.ends.mu.Unlock()
 	now := time.Now()
-	if now.Sub(s.ends.at) > forecastTTL {
+	isNew := func(op fleet.Operation) bool { return op.CreatedAt.After(s.ends.at) }
+	if now.Sub(s.ends.at) > forecastTTL || len(all) < MinBatchSize && slices.ContainsFunc(all, isNew) {
 		ends, err := s.InstallOps.ForecastInstallEnds(rights.Unscoped(ctx)) // all viewers share it
 		if err != nil {
 			return "", err
@@ -127,6 +137,16 @@ func (s *Site) estimateTimeLeft(ctx context.Context, all []fleet.Operation) (str
 		left = left.Round(10 * time.Minute)
 	}
 	return strings.TrimSuffix(formatEstimate(left), " 0 min"), nil
+}
+
+// EstimateCloudInstall formats how long a Cloud server takes to join the cluster once it exists.
+func (s *Site) EstimateCloudInstall(ctx context.Context, clusterID string) (string, error) {
+	c, err := s.Store.Cluster(ctx, clusterID)
+	if err != nil {
+		return "", err
+	}
+	took, err := s.InstallOps.EstimateCloudInstall(ctx, c)
+	return formatEstimate(took), err
 }
 
 // recentWindow is how long a finished install is shown by default.

@@ -40,7 +40,7 @@ func BatchBar(batch BatchProgress) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.ShareBar(batch.States, batch.States.Total()).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.ShareBar(batch.Phases, batch.Phases.Total()).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}

@@ -148,6 +148,9 @@ func (s *Site) checklistAction(ctx context.Context, c fleet.Cluster, item condit
 		return linkToAction(ctx, page.Subject{Cluster: &c}, "server install", "Add control planes…"), nil
 	}
 	server, err := s.Store.Server(ctx, item.ServerID)
+	if item.Surplus {
+		return linkToAction(ctx, page.Subject{Server: &server}, "server leave", "Remove one…"), err
+	}
 	return linkToAction(ctx, page.Subject{Server: &server}, "server replace", "Replace one…"), err
 }
 

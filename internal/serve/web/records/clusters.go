@@ -29,16 +29,6 @@ type ClusterRow struct {
 	Created                               time.Time
 }
 
-// SuggestEndpoint returns an endpoint URL for the first server whose name suggests a control plane, or "".
-func SuggestEndpoint(free []fleet.Server) string {
-	for _, v := range free {
-		if fleet.GuessRole(v.Name) == fleet.ControlPlane && v.IPv4 != "" {
-			return "https://" + v.IPv4 + ":6443"
-		}
-	}
-	return ""
-}
-
 // TalosVersions formats the running and the wanted version.
 func (r ClusterRow) TalosVersions() string { return fleet.FormatVersions(r.Talos, r.WantedTalos) }
 

@@ -9,6 +9,17 @@
     if (event.target.matches("textarea")) form.dataset.written = "";
   });
 
+  // Offer only the server types that all ticked locations have.
+  document.addEventListener("change", ({ target: { name, form } }) => {
+    if (name !== "location" || !form) return;
+    const ticked = new FormData(form).getAll("location");
+    for (const type of form.querySelectorAll("[data-locations]")) {
+      type.hidden = !ticked.every((location) => type.dataset.locations.split(" ").includes(location));
+      if (type.hidden && type.control) type.control.checked = false;
+      else if (type.hidden) type.selected = false;
+    }
+  });
+
   // A rejected form comes back with the user's input, so it counts as dirty.
   if (new URLSearchParams(location.search).has("sent")) {
     for (const field of document.querySelectorAll("form[method=post] :is(input:not([type]), input[type=text], input[type=radio]:checked, textarea)")) {
