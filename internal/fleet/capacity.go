@@ -1,0 +1,34 @@
+package fleet
+
+import "time"
+
+// Shortage is the kind of a capacity warning. Its values are stored.
+type Shortage string
+
+// The shortages.
+const (
+	DiskFillsSoon Shortage = "disk-forecast"
+	PodsPending   Shortage = "pending-pods"
+	NoHeadroom    Shortage = "headroom"
+)
+
+// CapacityWarning says that a cluster lacks resources, or soon will.
+type CapacityWarning struct {
+	Kind     Shortage  `json:"kind"`
+	Since    time.Time `json:"since"`
+	Count    int       `json:"count"`          // of pods or disks
+	Pod      string    `json:"pod,omitempty"`  // an example
+	Node     string    `json:"node,omitempty"` // the server whose disk fills first, or the node that must not fail
+	ServerID string    `json:"server,omitempty"`
+	DaysLeft int       `json:"daysLeft,omitempty"`
+	ScaleUp  ScaleUp   `json:"scaleUp,omitzero"`
+}
+
+// ScaleUp is a way to add workers: by scaling a node pool, or else by a command.
+type ScaleUp struct {
+	PoolID  string      `json:"pool,omitempty"`
+	Count   int         `json:"count,omitempty"` // the size that the pool needs
+	Pool    WorkerGroup `json:"-"`               // its current record; zero if it has been deleted
+	Command Remedy      `json:"command,omitzero"`
+	Monthly string      `json:"monthly,omitempty"` // the net cost of one server, if it is known
+}
