@@ -83,6 +83,7 @@ var tableScopes = map[string]string{
 	"sent_forms":           allRows,
 
 	// These are about the manager itself. The rules of their routes decide who sees them.
+	"leases":         allRows,
 	"counters":       allRows,
 	"identities":     allRows,
 	"role_groups":    allRows,

@@ -20,12 +20,14 @@ import (
 	"context"
 	"database/sql"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/usage"
 	"github.com/talos-manager/talos-manager/internal/store/seal"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -74,6 +76,9 @@ type Store struct {
 
 	importing bool // our tables are in importingSchema
 
+	leaseHolder    string       // identifies this replica
+	sampleInterval atomic.Int64 // see SetSampleInterval
+
 	batcher serveBatcher
 	health  writeHealth
 }
@@ -94,6 +99,8 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 	if s.now == nil {
 		s.now = time.Now
 	}
+	s.leaseHolder = fleet.NewID()
+	s.SetSampleInterval(usage.DefaultInterval)
 	if err := s.connect(ctx, o); err != nil {
 		s.unlock()
 		return nil, err

@@ -1,0 +1,108 @@
+// Package usage turns the counters of nodes into samples of their load, sums those for clusters, and defines the
+// rollups that are kept. A value that was not measured is nil, never zero or an estimate.
+package usage
+
+import (
+	"time"
+
+	"github.com/talos-manager/talos-manager/client"
+)
+
+// DefaultInterval is the default time between two samples.
+const DefaultInterval = time.Minute
+
+const (
+	// maxRateWindow is the longest time that a rate may cover. A longer mean is not the current load.
+	maxRateWindow = 6 * time.Minute
+	// BootTolerance is how far the time of one boot may move. Linux derives it from the clock, which NTP adjusts.
+	BootTolerance = 10 * time.Second
+)
+
+// Reading is what a node reports at one time.
+type Reading struct {
+	At        time.Time
+	CPU       CPU
+	Memory    Space
+	Disk      Space              // all filesystems
+	Ephemeral Space              // the part of Disk that holds images, logs and etcd
+	Links     map[string]Traffic // by physical interface
+}
+
+// CPU holds the seconds that all cores have spent since the boot.
+type CPU struct {
+	Booted      time.Time
+	Cores       int
+	Busy, Total float64
+}
+
+// Space is an amount of memory or disk in bytes. The zero value is unknown.
+type Space struct{ Used, Size uint64 }
+
+// Traffic holds the byte counters of a network interface.
+type Traffic struct{ Received, Sent uint64 }
+
+// Sample is the load of a node or cluster.
+type Sample struct {
+	client.Usage
+	Ephemeral client.ResourceUsage // only for nodes
+	Booted    time.Time            // only in the first sample that shows this boot
+}
+
+// Since returns the load between an earlier reading, which may be zero, and r.
+func (r Reading) Since(before Reading) Sample {
+	s := Sample{Ephemeral: r.Ephemeral.usage()}
+	s.Memory, s.Disk = r.Memory.usage(), r.Disk.usage()
+	if r.CPU.Cores == 0 {
+		return s
+	}
+	cores := float64(r.CPU.Cores)
+	s.CPU.Capacity = &cores
+
+	window := r.At.Sub(before.At)
+	if r.CPU.Total < before.CPU.Total || r.CPU.Booted.Sub(before.CPU.Booted).Abs() > BootTolerance {
+		// CPU time starts at zero with the boot. Interfaces appear later, so their rates stay unknown.
+		s.Booted, before, window = r.CPU.Booted, Reading{}, r.At.Sub(r.CPU.Booted)
+	}
+	if window <= 0 || window > maxRateWindow {
+		return s
+	}
+
+	if share, ok := r.CPU.BusySince(before.CPU); ok {
+		s.CPU.Used = new(share * cores)
+	}
+	s.Received, s.Sent = trafficRates(before.Links, r.Links, window)
+	return s
+}
+
+// BusySince returns the share of time, from 0 to 1, that the cores were busy since earlier counters.
+func (c CPU) BusySince(before CPU) (share float64, ok bool) {
+	busy, total := c.Busy-before.Busy, c.Total-before.Total
+	if busy < 0 || total <= 0 {
+		return 0, false
+	}
+	return min(busy/total, 1), true // iowait, a part of the total, can decrease: see proc_stat(5)
+}
+
+func (s Space) usage() client.ResourceUsage {
+	if s.Size == 0 {
+		return client.ResourceUsage{}
+	}
+	return client.ResourceUsage{Used: new(float64(s.Used)), Capacity: new(float64(s.Size))}
+}
+
+// trafficRates returns bytes per second. They are unknown if an interface is new or its counters were reset.
+func trafficRates(before, now map[string]Traffic, window time.Duration) (received, sent *float64) {
+	if len(now) == 0 {
+		return nil, nil
+	}
+	var sum Traffic
+	for name, link := range now {
+		old, ok := before[name]
+		if !ok || link.Received < old.Received || link.Sent < old.Sent {
+			return nil, nil
+		}
+		sum.Received += link.Received - old.Received
+		sum.Sent += link.Sent - old.Sent
+	}
+	return new(float64(sum.Received) / window.Seconds()), new(float64(sum.Sent) / window.Seconds())
+}
