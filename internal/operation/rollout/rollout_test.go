@@ -27,7 +27,13 @@ func TestUsersControlARollOut(t *testing.T) {
 			l.Mu.Lock()
 			l.Leader = l.Node("control-plane-1").MemberID
 			l.Mu.Unlock()
+			if err := l.Reconciler.ReconcileNodes(t.Context()); err != nil {
+				t.Fatal(err)
+			}
 			f, err := l.Ops.DryRun(t.Context(), verb.RebootCluster.Kind, "prod", nil)
+			if steps := f.Plan.Steps; len(steps) != 5 || steps[4].Name != "control-plane-1" {
+				t.Errorf("the prompt does not list the leader last: %q", f.Question.Text)
+			}
 			if want := "Reboot 5 nodes of prod? "; err != nil || f.Problem != nil || !strings.HasPrefix(f.Question.Text, want) || !slices.Equal(f.Question.Answers, []string{"prod"}) {
 				t.Errorf("it asks %q, %v, %v", f.Question.Text, f.Problem, err)
 			}

@@ -90,7 +90,7 @@ func TestEveryVerbHasAPageWithoutCommandLineWords(t *testing.T) {
 			if strings.Contains(text, " --") || strings.Contains(text, "WWID") {
 				t.Errorf("%s has words of the command line: %s", p.path, text)
 			}
-			if asks := p.byID(v.Name()+"-confirm") != nil; asks != v.Wipes {
+			if asks := hasField(p.byTag("main")[0], "confirm"); asks != v.Wipes {
 				t.Errorf("%s asks for a name: %t", p.path, asks)
 			}
 		}

@@ -17,6 +17,16 @@ func TestUpgradesAndRebootsTakeTwoClicks(t *testing.T) {
 	l := newLabWithNodes(t, "control-plane-1", "control-plane-2", "control-plane-3", "worker-1")
 	b := l.openTab(t, webtest.Options{}, "/")
 
+	b.Navigate("/clusters/prod")
+	b.Click(".head-do .act-menu summary")
+	b.WaitForText("Common", "Danger zone")
+	b.WaitUntil("the menu shows all actions",
+		`((m) => m.scrollHeight <= m.clientHeight)(document.querySelector(".act-menu[open] .menu"))`)
+
+	b.Navigate(l.markOrdered(t, "worker-1"))
+	b.Click(`input[value="keep"]`)
+	b.WaitForText("Remove worker-1 and keep its server", "Prechecks")
+
 	b.Navigate("/clusters/prod/upgrade")
 	b.WaitForText("Prechecks passed", "Talos v1.13.9 is upgraded to v1.14.1", "Upgrade 4 nodes")
 	saveScreenshots(b, "action-upgrade")
@@ -57,6 +67,10 @@ func clickThroughFirewall(t *testing.T, l *lab, b *webtest.Tab) {
 	b.CheckAccessibility()
 
 	b.ClickText("Enable…")
+	const secondRow = `document.getElementById("firewall-rule1").checkVisibility()`
+	b.WaitUntil("there is one blank row", "!"+secondRow)
+	b.Type("[name=rule0Ports]", "25")
+	b.WaitUntil("another row appears", secondRow)
 	b.Click(`input[value^="web:"]`)
 	b.ClickText("Preview changes")
 	b.WaitForText("tcp 80,443", "SSH and all else")
@@ -64,7 +78,7 @@ func clickThroughFirewall(t *testing.T, l *lab, b *webtest.Tab) {
 	b.CheckAccessibility()
 	b.ClickText("Enable firewall")
 	b.WaitForText("Update firewall of prod")
-	l.assertFirewall(t, "prod", fleet.FirewallSettings{On: true, Ports: []string{"web: tcp 80,443"}})
+	l.assertFirewall(t, "prod", fleet.FirewallSettings{On: true, Ports: []string{"tcp-25: tcp 25", "web: tcp 80,443"}})
 }
 
 // clickThroughOrder visits the previews that only a form leads to, on a phone, and orders a worker.

@@ -150,9 +150,9 @@ func TestPagesFollowServersFromTheirOrderToTheirDeletion(t *testing.T) {
 
 	p = l.get(t, "/servers/prod-worker-1", http.StatusOK)
 	p.assertText(t, "by the manager")
-	l.get(t, p.linkWithText(t, "Destroy…"), http.StatusOK).assertText(t, "and is deleted at Hetzner")
+	l.get(t, p.linkWithText(t, "Remove node…"), http.StatusOK).assertText(t, "is deleted at Hetzner")
 	p = l.get(t, "/servers/worker-1/destroy", http.StatusOK)
-	p.assertText(t, "does not delete it")
+	p.assertText(t, "cannot delete it")
 	p.assertNoText(t, "backups and IP addresses")
 
 	l.sim.Cloud.SetLimits(cloudToken, hetzner.Limits{})

@@ -58,7 +58,7 @@ func TestAFirewallIsSavedOnlyAsItsPreviewShowedIt(t *testing.T) {
 	on := tab + "/on"
 	p := l.get(t, l.get(t, tab, http.StatusOK).linkWithText(t, "Enable…"), http.StatusOK)
 
-	p = l.submit(t, p, on, url.Values{"talos": {"203.0.113.9/24"}, "ports": {"mail: tcp 25"}, "add": {"web: tcp 80,443"}}, http.StatusUnprocessableEntity)
+	p = l.submit(t, p, on, url.Values{"talos": {"203.0.113.9/24"}, "rule0Name": {"mail"}, "rule0Ports": {"25"}, "add": {"web: tcp 80,443"}}, http.StatusUnprocessableEntity)
 	if problem := p.byID("firewall-talos-problem"); problem == nil || !strings.Contains(textOf(problem), "203.0.113.0/24") {
 		t.Fatalf("the field has no error:\n%s", p.text())
 	}
@@ -104,8 +104,10 @@ func TestTheFirewallsTabFollowsItsUpdate(t *testing.T) {
 	const tab = "/clusters/prod/firewall"
 	p := l.get(t, tab, http.StatusOK)
 	p.assertText(t, "not in effect everywhere yet", "Not updated yet", "3 more", "The manager connects from 192.0.2.9", "published by service games/lobby", "Provider firewalls")
-	if form := l.get(t, p.linkWithText(t, "Open port…"), http.StatusOK); !strings.Contains(textOf(form.byID("firewall-ports")), "198.51.100.0/24 lobby: udp 30777") {
-		t.Errorf("the own ports are %q", textOf(form.byID("firewall-ports")))
+	form := l.get(t, p.linkWithText(t, "Open port…"), http.StatusOK)
+	rows := defaultFormValues(form.byID("firewall-ports")).Encode()
+	if !strings.Contains(rows, "Sources=198.51.100.0") || !strings.Contains(rows, "Ports=30777") {
+		t.Errorf("the custom rules are %s", rows)
 	}
 	l.get(t, tab+"/on", http.StatusOK).assertText(t, "Open lobby: udp 30777", "Open all NodePorts")
 	l.get(t, tab+"/on", http.StatusOK).assertNoText(t, "Open HTTP and HTTPS")

@@ -13,6 +13,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/serve/app"
 	"github.com/talos-manager/talos-manager/internal/serve/httpd"
+	"github.com/talos-manager/talos-manager/internal/serve/web/page"
 	"github.com/talos-manager/talos-manager/internal/serve/web/webtest"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -217,5 +218,8 @@ func TestALogIsSearchedAndFollowed(t *testing.T) {
 	b.WaitUntil("times count from its begin", `document.querySelector("[data-log] > li:not([hidden]) time").textContent === "+01:40"`)
 	b.Reload()
 	b.WaitForText("2 of 95 lines")
+	l.appendLog(t, id, "see what stays", "nothing")
+	b.WaitUntil("a new step has its label",
+		fmt.Sprintf(`document.querySelector("#log-step option:last-child").text === %q`, page.StepTitle("see what stays")))
 	b.CheckAccessibility()
 }

@@ -82,7 +82,7 @@ func TestEveryPageIsSoundWithRecords(t *testing.T) {
 		"/servers/server-0":        {"Unassigned", "64 GiB", "Assign to a cluster"},
 		"/servers/server-0/disks":  {"nvme0n1", "eui.0000000000000000", "ext4 on nvme0n1p1, linux_raid_member", "512 GB"},
 		"/servers/server-1":        {"Write the image: waiting for the image to be written", "500 MB of 1 GB", "its UUID was another"},
-		"/servers/server-3":        {"Control plane of prod", "Detach from cluster"},
+		"/servers/server-3":        {"Control plane of prod", "Remove node…"},
 		"/servers/server-6":        {"Not inspected yet"},
 		"/clusters/prod":           {"node-3", "5 nodes", "Recent activity"},
 		"/clusters/empty":          {"Empty", "Add nodes…"},

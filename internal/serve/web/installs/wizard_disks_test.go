@@ -43,3 +43,13 @@ func TestADiskWithDataIsNeverProposed(t *testing.T) {
 		}
 	}
 }
+
+func TestABlankDiskHasNoWarnings(t *testing.T) {
+	blank, old := fleet.Disk{Name: "sda", SizeBytes: 500e9}, fleet.Disk{Name: "sdb"}
+	outcome := install.DiskOutcome{Policy: fleet.CleanOnly}
+	outcome.Losses = append(outcome.Losses, install.DiskLoss{Disk: "sdb", Lines: []string{"META is hidden", "STATE is hidden"}})
+	o := newDiskOption(install.DiskChoice{Disk: blank, Outcomes: []install.DiskOutcome{outcome}}, []fleet.Disk{blank, old})
+	if len(o.SideEffects) > 0 || len(o.Contents) != 2 {
+		t.Errorf("want one note about the other disk, got %q and the warnings %q", o.Contents, o.SideEffects)
+	}
+}

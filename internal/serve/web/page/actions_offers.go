@@ -45,7 +45,7 @@ func serverOffers(subject Subject) []offer {
 
 func serverVerbOffers(subject Subject) []offer {
 	s := subject.Server
-	available := verb.AvailableFor(*s)
+	available, removeURL := verb.AvailableFor(*s), "/servers/"+url.PathEscape(s.ID)+"/remove-node"
 	var all []offer
 	for _, v := range verb.GeneratedFor(verb.Server) {
 		applies := slices.ContainsFunc(available, func(other verb.Verb) bool { return other.Kind == v.Kind }) && s.MissingAt.IsZero() && s.Power != fleet.PowerOff
@@ -58,8 +58,14 @@ func serverVerbOffers(subject Subject) []offer {
 			o.applies = false
 		case subject.lacksArgumentOf(v):
 			o.applies = false
-		case v.CloudOnly: // also one that is off, is missing, or has never become a node
-			o.applies = s.Provider == fleet.HetznerCloud && (s.Assignment.Assigned() || subject.HasOrder)
+		case v.Page.Fate == verb.KeepServer: // its page offers both fates
+			o = handWritten{
+				v.Command(), v.Action(), "Remove node…", "Remove node %s", removeURL,
+				"delete destroy terminate wipe detach release leave decommission lost", s.IsNode(),
+			}.offer(s.Name).common(true).losingData()
+		case v.CloudOnly: // also one that is off or missing
+			o.applies = !s.IsNode() && s.Provider == fleet.HetznerCloud && (s.Assignment.Assigned() || subject.HasOrder)
+			o.Label, o.Title, o.Href = "Delete server…", "Delete server "+s.Name, removeURL
 		case v.Page.WorksWhenOff:
 			o.applies = s.IsNode()
 		case v.CordonedOnly:
@@ -118,7 +124,7 @@ func serverSetupOffers(subject Subject) []offer {
 		handWritten{"server override-uuid", "change-server", "Override UUID…", "Override the UUID of %s", at + "override-uuid", "set smbios", !node}.offer(s.Name),
 		handWritten{"server probe", "probe-server", "Probe…", "Probe %s", at + "probe", "check what answers ping reach", manual}.offer(s.Name),
 		handWritten{"server move", "change-server", "Change address…", "Change the address of %s", at + "move", "move ip", manual}.offer(s.Name),
-		handWritten{releaseCommand, "assign-server", "Detach from cluster…", "Detach %s from its cluster", at + "release", "take out release unassign free", assigned}.offer(s.Name),
+		handWritten{releaseCommand, "assign-server", "Detach from cluster…", "Detach %s from its cluster", at + "release", "take out release unassign free", assigned && !node}.offer(s.Name),
 		handWritten{"server remove", "remove-server", "Remove server…", "Remove %s", at + "remove", "forget delete", !assigned && (manual || !s.MissingAt.IsZero())}.offer(s.Name).losingData(),
 	}
 }

@@ -15,7 +15,7 @@ func TestActionsFollowTheStateOfAServer(t *testing.T) {
 		change       func(*Subject)
 		want, absent []string
 	}{
-		{"a healthy node", func(*Subject) {}, []string{"Reboot…", "Cordon", "Drain…", "Logs", "Wipe and detach…"}, []string{"Power on", "Uncordon", "Install Talos…"}},
+		{"a healthy node", func(*Subject) {}, []string{"Reboot…", "Cordon", "Drain…", "Logs", "Remove node…"}, []string{"Power on", "Uncordon", "Install Talos…"}},
 		{"off", func(s *Subject) { s.Server.Power = fleet.PowerOff }, []string{"Power on", "Replace server…"}, []string{"Reboot…", "Power off…"}},
 		{"off and lost", func(s *Subject) {
 			s.Server.Power, s.Server.State, s.Server.Lost.At = fleet.PowerOff, fleet.Known, time.Now()

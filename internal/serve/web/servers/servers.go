@@ -120,7 +120,7 @@ func (s *Site) loadServerRows(ctx context.Context, all []fleet.Server, d *server
 		row := &d.Rows[i]
 		row.Account, row.Config, row.VSwitch = accountNames[v.AccountID], configNames[v.Assignment.ConfigID], vswitchNames[v.VSwitchID]
 		actions := page.Actions(ctx, records.ServerSubject(&v, standing))
-		d.RowActions[v.ID] = slices.DeleteFunc(actions, func(a page.Action) bool { return !a.Common || a.LosesData })
+		d.RowActions[v.ID] = slices.DeleteFunc(actions, func(a page.Action) bool { return !a.Common })
 	}
 	return nil
 }
@@ -205,6 +205,7 @@ func bulkButtons(ctx context.Context) []page.Action {
 		{Label: "Power on…", Href: "/power"},
 		{Label: "Assign…", Href: "/servers/assign"},
 		{Label: "vSwitch…", Href: "/servers/vswitch"},
+		{Label: "Remove nodes…", Href: "/remove-nodes"},
 		{Label: "Retry", Href: "/servers/retry", Immediate: true},
 		{Label: "Sync", Href: "/servers/sync", Immediate: true},
 	}, func(a page.Action) bool { return !a.IsAllowed(ctx) })
