@@ -1,6 +1,11 @@
 package client
 
-import "time"
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"time"
+)
 
 // ResourceUsage is the use of one resource: cores for CPU, and bytes for memory and disk. Unknown values are nil.
 type ResourceUsage struct {
@@ -44,3 +49,20 @@ const (
 	LastDay   UsageRange = "24h"
 	LastMonth UsageRange = "30d"
 )
+
+// ClusterUsage returns the latest sample of each node of a cluster, and their sum. It contacts no node.
+func (c *Client) ClusterUsage(ctx context.Context, ref string) (ClusterUsage, error) {
+	return call[ClusterUsage](ctx, c, http.MethodGet, apiPath("/clusters/%s/usage", ref), nil, nil)
+}
+
+// ClusterUsageHistory returns evenly spaced averages up to now, oldest first. A gap has only its time.
+func (c *Client) ClusterUsageHistory(ctx context.Context, ref string, span UsageRange) (List[Usage], error) {
+	q := url.Values{"range": {string(span)}}
+	return call[List[Usage]](ctx, c, http.MethodGet, apiPath("/clusters/%s/usage/history", ref), q, nil)
+}
+
+// ServerUsageHistory is like ClusterUsageHistory, for a node in its current cluster.
+func (c *Client) ServerUsageHistory(ctx context.Context, ref string, span UsageRange) (List[Usage], error) {
+	q := url.Values{"range": {string(span)}}
+	return call[List[Usage]](ctx, c, http.MethodGet, apiPath("/servers/%s/usage/history", ref), q, nil)
+}

@@ -20,7 +20,7 @@ const clusterHelp = `Manage Talos Linux clusters. To upgrade Kubernetes, use "up
 func (p *program) clusterCommand() *cobra.Command {
 	return p.newGroupCommand("cluster", "Upgrade, import and restore clusters; rotate CAs; fix drift", clusterHelp, append(p.verbCommands("cluster"),
 		p.clusterCreate(), p.clusterAdopt(), clusterList.build(p), p.clusterShow(), p.clusterHealth(), p.clusterCost(),
-		p.clusterUpdate(), p.clusterReplaceSecrets(), p.clusterLint(), p.clusterBootstrap(), p.clusterEndpoint(),
+		p.clusterTop(), p.clusterUpdate(), p.clusterReplaceSecrets(), p.clusterLint(), p.clusterBootstrap(), p.clusterEndpoint(),
 		p.clusterTalosconfig(), p.clusterKubeconfig(), p.clusterCredential(), p.clusterAccess(), p.clusterBackup(),
 		p.clusterPolicy(), p.clusterFirewall(), p.clusterWorkers(), p.clusterApproval(), p.clusterDelete())...)
 }

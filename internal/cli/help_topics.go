@@ -27,7 +27,7 @@ var helpGroups = map[string][]helpGroup{
 		{"CLI:", "context completion version help"},
 	},
 	"cluster": {
-		{"Inspect:", "list show health cost"},
+		{"Inspect:", "list show health top cost"},
 		{"Access:", "kubeconfig talosconfig access rotate-ca replace-secrets"},
 		{"Configure:", "update apply endpoint encrypt"},
 		{"Maintain:", "upgrade upgrade-k8s lint reboot policy"},

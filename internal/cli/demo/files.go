@@ -49,6 +49,7 @@ func (r *runner) formatNextSteps() string {
 	fmt.Fprintf(&b, "Explore:\n")
 	fmt.Fprintf(&b, "  %s   user admin, password %s\n", r.url, r.password)
 	fmt.Fprintf(&b, "  . %s && talos-manager server list\n", env)
+	fmt.Fprintf(&b, "  . %s && talos-manager cluster top %s\n", env, clusterName)
 	if r.opts.Servers <= maxLoggingServers {
 		fmt.Fprintf(&b, "  . %s && talos-manager log search --follow\n", env)
 	}

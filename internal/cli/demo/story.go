@@ -86,9 +86,13 @@ func (r *runner) runStory(ctx context.Context) error {
 			return err
 		}
 	}
-	if !r.opts.Once { // with Once, the demo exits now
-		fmt.Fprint(r.opts.Out, "\n", r.formatNextSteps())
+	if r.opts.Once { // the demo exits now
+		return nil
 	}
+	if err := r.deployWorkload(ctx, kubeconfig); err != nil {
+		return fmt.Errorf("deploy a workload: %w", err)
+	}
+	fmt.Fprint(r.opts.Out, "\n", r.formatNextSteps())
 	return nil
 }
 

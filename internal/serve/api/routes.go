@@ -48,6 +48,7 @@ func (a *api) routes(h huma.API) {
 	addRoute(a, h, "list-costs", "GET /cost", "Show the monthly cost of all clusters and the fleet", a.listCosts)
 	addRoute(a, h, "show-cluster-cost", "GET /clusters/{ref}/cost", "Show a cluster's monthly cost", a.showClusterCost)
 	addRoute(a, h, "show-cluster-health", "GET /clusters/{ref}/health", "Check the nodes, etcd and the Kubernetes API of a cluster", a.showClusterHealth)
+	a.usageRoutes(h)
 	a.etcdRoutes(h)
 	a.gateRoutes(h)
 	a.addonRoutes(h)

@@ -37,11 +37,11 @@ var (
 
 // Describe implements prometheus.Collector.
 func (r *recordsCollector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{
+	for _, d := range append([]*prometheus.Desc{
 		activeOperationsDesc, serversDesc, nodeReadyDesc, clusterConditionDesc, clusterTroublesDesc, clusterStaleDesc,
 		databaseWritableDesc, caExpiryDesc, lastBackupDesc, backupDueDesc, accountUpDesc, callsLeftDesc, callsLimitDesc,
 		costDesc, costUnknownDesc, costIncompleteDesc,
-	} {
+	}, usageDescs...) {
 		ch <- d
 	}
 }
@@ -98,6 +98,11 @@ func (r *recordsCollector) collectClusters(ctx context.Context, set setGaugeFunc
 	if err != nil {
 		return err
 	}
+	usages, err := r.Store.NodeUsages(ctx, "")
+	if err != nil {
+		return err
+	}
+
 	counts, nodes, names := map[string]float64{}, map[string][]fleet.Server{}, map[string]string{}
 	for _, c := range all {
 		names[c.ID] = c.Name
@@ -113,6 +118,7 @@ func (r *recordsCollector) collectClusters(ctx context.Context, set setGaugeFunc
 			continue
 		}
 		set(nodeReadyDesc, boolValue(b.State == fleet.Ready), names[b.ClusterID], b.Name, string(b.Role))
+		setUsage(set, usages[b.ID], names[b.ClusterID], b.Name, string(b.Role))
 	}
 	for code, n := range counts {
 		set(serversDesc, n, code)
