@@ -170,15 +170,14 @@ func TestNewClustersAreOfferedAFirewall(t *testing.T) {
 	l.submit(t, l.get(t, "/install", http.StatusOK), "/install/prepare", oneValue("server", plane.ID), http.StatusOK)
 	l.assertFirewall(t, "prod", fleet.FirewallSettings{On: true})
 
-	p := l.get(t, "/clusters", http.StatusOK)
-	l.submit(t, p, "/clusters", url.Values{"name": {"ticked"}, "endpoint": {"https://a.example.com:6443"}}, http.StatusOK)
+	l.postCluster(t, url.Values{"name": {"ticked"}, "endpoint": {"https://a.example.com:6443"}}, http.StatusOK)
 	l.assertFirewall(t, "ticked", fleet.FirewallSettings{On: true})
-	l.submit(t, p, "/clusters", url.Values{"name": {"without"}, "endpoint": {"https://b.example.com:6443"}, "firewall": nil}, http.StatusOK)
+	l.postCluster(t, url.Values{"name": {"without"}, "endpoint": {"https://b.example.com:6443"}, "firewall": nil}, http.StatusOK)
 	l.assertFirewall(t, "without", fleet.FirewallSettings{})
 
 	bundle, err := machineconfig.QuickSecrets("v1.14.1", time.Now())
 	must(t, err)
-	l.submit(t, p, "/clusters", url.Values{"name": {"running"}, "endpoint": {"https://c.example.com:6443"}, "secrets": {string(bundle)}}, http.StatusOK)
+	l.postCluster(t, url.Values{"name": {"running"}, "endpoint": {"https://c.example.com:6443"}, "secrets": {string(bundle)}}, http.StatusOK)
 	l.assertFirewall(t, "running", fleet.FirewallSettings{})
 
 	without, err := l.store.Cluster(t.Context(), "without")

@@ -65,8 +65,8 @@ func TestAFormErrorAppearsAtItsField(t *testing.T) {
 		page, action, field string
 		fill                url.Values
 	}{
-		{"/clusters", "/clusters", "cluster-endpoint", url.Values{"name": {"stage"}, "endpoint": {"api.example.com"}}},
-		{"/clusters", "/clusters", "cluster-name", url.Values{"name": {"Stage Two"}, "endpoint": {"https://192.0.2.1:6443"}}},
+		{importSecretsPath, "/clusters", "cluster-endpoint", url.Values{"name": {"stage"}, "endpoint": {"api.example.com"}}},
+		{importSecretsPath, "/clusters", "cluster-name", url.Values{"name": {"Stage Two"}, "endpoint": {"https://192.0.2.1:6443"}}},
 		{"/accounts", "/accounts", "account-name", url.Values{"name": {"my robot"}, "provider": {"hetzner_cloud"}, "token": {cloudToken}}},
 		{"/configs", "/configs", "config-name", oneValue("name", "not a name")},
 		{"/rules", "/rules", "rule-taints", url.Values{"match": {"web"}, "taints": {"a=b:Never"}}},
@@ -76,6 +76,7 @@ func TestAFormErrorAppearsAtItsField(t *testing.T) {
 		for name, value := range c.fill {
 			fill[name] = value
 		}
+		fill.Del("import") // needs no secrets then
 		if c.action == server+"/assign" {
 			cluster, err := l.store.Cluster(t.Context(), "prod")
 			must(t, err)

@@ -49,7 +49,7 @@ func TestEveryPageIsSoundWithoutRecords(t *testing.T) {
 	for path, words := range map[string][]string{
 		"/":           {"Your first cluster", "List my servers", "ssh-ed25519", "No active operations"},
 		"/servers":    {"No servers yet", "Add an account"},
-		"/clusters":   {"No clusters yet", "Create a cluster"},
+		"/clusters":   {"No clusters yet", "Create cluster"},
 		"/accounts":   {"No provider accounts yet", "Test and add", "SHA256:"},
 		"/operations": {"No operations yet"},
 		"/events":     {"No events yet"},
