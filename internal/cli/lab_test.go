@@ -154,6 +154,7 @@ func commands() map[string]func(*testscript.TestScript, bool, []string) {
 		"journal":    cmdJournal,
 		"plug":       cmdPowerOn,
 		"forgotten":  cmdForgetOrder,
+		"sample":     cmdSample,
 		"checkup":    cmdCheckUp,
 		"compare":    cmdCompareConfigs,
 		"port":       cmdFreePort,

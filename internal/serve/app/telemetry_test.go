@@ -55,6 +55,7 @@ func scrapeMetrics(t *testing.T) string {
 	if err := a.Store.MarkChecked(t.Context(), clusters[0].ID, 0, -time.Hour); err != nil {
 		t.Fatal(err)
 	}
+	saveSamples(t, a)
 	a.telemetry.RecordOperation(finishedOperation())
 
 	ask := func(login bool) (int, string) {
