@@ -2,7 +2,6 @@ package page
 
 import (
 	"fmt"
-	"math"
 	"net/http"
 	"slices"
 	"strings"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/usage"
 )
 
 // UsageHistory is the data of the usage charts of a node or a cluster.
@@ -65,13 +65,13 @@ const minChartSamples = 10
 // history fills it.
 func (h UsageHistory) charts() []chart {
 	first := slices.IndexFunc(h.Samples, func(u client.Usage) bool { return u != client.Usage{Time: u.Time} })
-	if first < 0 || len(h.Samples) < minChartSamples {
+	if first < 0 || len(h.Samples) < 2 {
 		return nil
 	}
 	for first > 0 && len(h.Marks) > 0 && h.Marks[len(h.Marks)-1].At.Before(h.Samples[first].Time) {
 		first--
 	}
-	samples := h.Samples[min(first, len(h.Samples)-minChartSamples):]
+	samples := h.Samples[max(0, min(first, len(h.Samples)-minChartSamples)):]
 	step := samples[1].Time.Sub(samples[0].Time)
 	axis := TimeAxis{From: samples[0].Time, To: samples[len(samples)-1].Time.Add(step)}
 
@@ -116,21 +116,14 @@ var (
 )
 
 func (r Resource) describe(u client.ResourceUsage) string {
-	percent, known := percentOf(u.Used, u.Capacity)
-	if !known {
+	percent := usage.Percent(u.Used, u.Capacity)
+	if percent == nil {
 		return "unknown"
 	}
-	return fmt.Sprintf("%.0f %% of %s", percent, r.format(*u.Capacity))
+	return fmt.Sprintf("%.0f %% of %s", *percent, r.format(*u.Capacity))
 }
 
-func percentOf(part, whole *float64) (percent float64, known bool) {
-	if part == nil || whole == nil || *whole <= 0 {
-		return 0, false
-	}
-	return 100 * *part / *whole, true
-}
-
-func formatCores(v float64) string  { return fmt.Sprintf("%g cores", math.Round(v*100)/100) }
+func formatCores(v float64) string  { return usage.FormatCores(v) + " cores" }
 func formatMemory(v float64) string { return fleet.FormatBinaryBytes(int64(v)) }
 func formatDisk(v float64) string   { return fleet.FormatBytes(int64(v)) }
 func formatRate(v float64) string   { return formatDisk(v) + "/s" }

@@ -21,6 +21,8 @@ import (
 type overviewData struct {
 	serverHeaderData
 	Talos             string // running and wanted version; "" if unknown
+	Usage             page.UsageHistory
+	Pods              fleet.NodePods
 	Account           string
 	Config, Schematic string // names of the server's own; "" for the cluster's
 	VSwitch           string
@@ -40,7 +42,10 @@ func (s *Site) LoadServerPage(r *http.Request) (page.View, error) {
 		return page.View{}, err
 	}
 	d := overviewData{serverHeaderData: header}
-	for _, load := range []func(context.Context, *overviewData) error{s.loadFacts, s.loadRecordNames, s.loadLatestOperation, s.loadRecentChanges, s.loadConfigRequest} {
+	d.Usage = page.UsageHistory{Path: d.href(""), Range: page.UsageRangeOf(r), Network: true, Disabled: s.Store.SamplingDisabled()}
+	for _, load := range []func(context.Context, *overviewData) error{
+		s.loadFacts, s.loadRecordNames, s.loadLatestOperation, s.loadRecentChanges, s.loadConfigRequest, s.loadUsage,
+	} {
 		if err := load(r.Context(), &d); err != nil {
 			return page.View{}, err
 		}
@@ -57,7 +62,7 @@ func (s *Site) LoadServerPage(r *http.Request) (page.View, error) {
 	}
 
 	v := d.newView()
-	v.Address += openDay
+	v.Address = d.Usage.Address(v.Address + openDay)
 	v.Body = func(lines []fleet.LogLine) templ.Component { return overviewPage(d, strip, extensions, lines) }
 	v.Parts, v.ReloadOn = append(append(v.Parts, strip, extensions), d.parts()...), reloadOn("configs", "schematics", "settings", "events", "hours")
 	v.Sheet = func() (page.Sheet, error) { return diskSheet(d.Server), nil } // earlier releases exported the disks from this address
@@ -174,12 +179,13 @@ func (d overviewData) changesPart() page.Part {
 }
 
 func (d overviewData) parts() []page.Part {
-	facts := []any{d.Server, d.Actions, d.Talos, d.Account, d.Config, d.Schematic, d.VSwitch, d.Row.Cluster, d.HardwareChanges}
+	facts := []any{d.Server, d.Cost, d.Actions, d.Talos, d.Account, d.Config, d.Schematic, d.VSwitch, d.Row.Cluster, d.HardwareChanges}
 	return append(d.latestOperationParts(),
 		page.Part{ID: "server-asks", Key: page.HashKey([]any{d.AskedForConfig, d.configRequestNotice()}), Component: configRequestBox(d)},
 		page.Part{ID: "server-trial", Key: page.HashKey(d.ConfigTrial), Component: configTrialNotice(d)},
 		page.Part{ID: "server-facts", Key: page.HashKey(facts), Component: serverFacts(d)},
 		page.Part{ID: "server-reboot", Key: page.HashKey([]any{d.offersReboot(), d.Server.Name}), Component: rebootCard(d)},
+		page.Part{ID: "server-usage", Key: page.HashKey([]any{d.Server.IsNode(), d.Usage, d.Pods}), Component: nodeUsage(d)},
 		d.changesPart(),
 	)
 }

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/condition"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
@@ -25,6 +26,7 @@ var (
 type serverHeaderData struct {
 	Server  fleet.Server
 	Order   fleet.Order // zero unless the manager has created it
+	Cost    client.CostSum
 	Row     records.ServerRow
 	Code    condition.Code
 	Tab     page.Tab
@@ -55,6 +57,9 @@ func (s *Site) loadServerHeader(r *http.Request, tab page.Tab) (d serverHeaderDa
 		return d, err
 	}
 	if d.Order, err = s.OrderOf(ctx, d.Server); err != nil {
+		return d, err
+	}
+	if d.Cost, err = s.Manager.ServerCost(ctx, d.Server); err != nil {
 		return d, err
 	}
 	subject := records.ServerSubject(&d.Server, standing)
@@ -89,7 +94,7 @@ func (d serverHeaderData) newView() page.View {
 	v := page.View{
 		Title: s.Name, Section: "/servers", Crumbs: []page.Crumb{{Name: "Servers", Href: "/servers"}}, Address: d.href(d.Tab.Path),
 		Parts: []page.Part{
-			{ID: "server-head", Key: page.HashKey([]any{d.Row, d.Actions, len(d.Causes), s.Locked, s.TalosVersion}), Component: serverTitle(d)},
+			{ID: "server-head", Key: page.HashKey([]any{d.Row, d.Cost, d.Actions, len(d.Causes), s.Locked, s.TalosVersion}), Component: serverTitle(d)},
 			d.causesPart(),
 		},
 		ReloadOn: reloadOn(), RefreshInterval: page.CauseRefreshInterval,
