@@ -219,6 +219,10 @@
 # Environment: LOOK_EVERY.
 #look-every: 30s
 
+# How often to sample node usage, from 5s to 5m; 0 disables usage and pod lists.
+# Environment: SAMPLE_EVERY.
+#sample-every: 1m
+
 # SSH port of the rescue system; change it only for a simulator.
 # Environment: RESCUE_SSH_PORT.
 #rescue-ssh-port: 22

@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -76,9 +77,8 @@ func (s *Store) NodeBoots(ctx context.Context, serverID string) ([]time.Time, er
 	return all, s.wrapError("list the boots of a node", err)
 }
 
-// PruneUsage deletes the points and boots that have left their range. That also ends the history of removed nodes,
-// which no read returns.
-func (s *Store) PruneUsage(ctx context.Context) error {
+// ExpireUsage deletes the points and boots that have left their range.
+func (s *Store) ExpireUsage(ctx context.Context) error {
 	return s.write(ctx, "delete old usage", func(t *tx) error {
 		for span, r := range usage.Rollups(s.SampleInterval()) {
 			_, err := t.ExecContext(ctx, `DELETE FROM usage_history WHERE span = $1 AND start < $2`,
@@ -90,4 +90,17 @@ func (s *Store) PruneUsage(ctx context.Context) error {
 		_, err := t.ExecContext(ctx, `DELETE FROM node_boots WHERE booted_at < $1`, toMicros(s.now().Add(-usage.Retention)))
 		return err
 	})
+}
+
+// PruneUsage deletes expired usage, and the history of deleted servers. A foreign key would need an index by server,
+// and each round would write all over that.
+func (s *Store) PruneUsage(ctx context.Context) error {
+	deleted, err := queryAll(ctx, s.reader, scanText, `
+		SELECT DISTINCT subject_id FROM usage_history WHERE span = $1
+		EXCEPT SELECT id FROM servers EXCEPT SELECT id FROM clusters`, string(client.LastMonth))
+	if len(deleted) > 0 {
+		_, err = s.writer.ExecContext(ctx, `
+			DELETE FROM usage_history WHERE subject_id IN (SELECT key FROM json_each($1))`, jsonSet(deleted))
+	}
+	return errors.Join(s.wrapError("delete the usage of deleted servers", err), s.ExpireUsage(ctx))
 }

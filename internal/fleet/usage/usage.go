@@ -8,12 +8,16 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 )
 
-// DefaultInterval is the default time between two samples.
-const DefaultInterval = time.Minute
+// Times between two samples.
+const (
+	MinInterval     = 5 * time.Second
+	DefaultInterval = time.Minute
+	MaxInterval     = 5 * time.Minute
+)
 
 const (
 	// maxRateWindow is the longest time that a rate may cover. A longer mean is not the current load.
-	maxRateWindow = 6 * time.Minute
+	maxRateWindow = MaxInterval + time.Minute
 	// BootTolerance is how far the time of one boot may move. Linux derives it from the clock, which NTP adjusts.
 	BootTolerance = 10 * time.Second
 )
@@ -59,7 +63,9 @@ func (r Reading) Since(before Reading) Sample {
 	s.CPU.Capacity = &cores
 
 	window := r.At.Sub(before.At)
-	if r.CPU.Total < before.CPU.Total || r.CPU.Booted.Sub(before.CPU.Booted).Abs() > BootTolerance {
+	// Setting the clock moves the boot time too. A reboot moves it by more than the previous uptime.
+	bootedAgain := r.CPU.Booted.Sub(before.CPU.Booted).Seconds() > before.CPU.Total/cores
+	if bootedAgain || r.CPU.Total < before.CPU.Total {
 		// CPU time starts at zero with the boot. Interfaces appear later, so their rates stay unknown.
 		s.Booted, before, window = r.CPU.Booted, Reading{}, r.At.Sub(r.CPU.Booted)
 	}
@@ -67,20 +73,11 @@ func (r Reading) Since(before Reading) Sample {
 		return s
 	}
 
-	if share, ok := r.CPU.BusySince(before.CPU); ok {
-		s.CPU.Used = new(share * cores)
+	if busy, total := r.CPU.Busy-before.CPU.Busy, r.CPU.Total-before.CPU.Total; busy >= 0 && total > 0 {
+		s.CPU.Used = new(min(busy/total, 1) * cores) // iowait, a part of the total, can decrease: see proc_stat(5)
 	}
 	s.Received, s.Sent = trafficRates(before.Links, r.Links, window)
 	return s
-}
-
-// BusySince returns the share of time, from 0 to 1, that the cores were busy since earlier counters.
-func (c CPU) BusySince(before CPU) (share float64, ok bool) {
-	busy, total := c.Busy-before.Busy, c.Total-before.Total
-	if busy < 0 || total <= 0 {
-		return 0, false
-	}
-	return min(busy/total, 1), true // iowait, a part of the total, can decrease: see proc_stat(5)
 }
 
 func (s Space) usage() client.ResourceUsage {

@@ -5,7 +5,7 @@ import (
 	"errors"
 )
 
-// Prune deletes old events and operations, and the extensions that nothing uses.
+// Prune deletes old events, operations and usage, and the extensions that nothing uses.
 func (r *Reconciler) Prune(ctx context.Context) error {
 	events, operations, err := r.Store.Prune(ctx, r.Now().Add(-r.HistoryMaxAge), r.HistoryMaxCount)
 	if events+operations > 0 {
@@ -16,5 +16,5 @@ func (r *Reconciler) Prune(ctx context.Context) error {
 	if len(extensions) > 0 {
 		r.Log.Info("deleted unused extensions", "extensions", extensions)
 	}
-	return errors.Join(err, extensionsErr)
+	return errors.Join(err, extensionsErr, r.Store.PruneUsage(ctx))
 }

@@ -64,6 +64,7 @@ func (r *Reconciler) Run(ctx context.Context) {
 	wg.Go(func() {
 		panics.Supervise(ctx, r.Log, "refresh", func(ctx context.Context) { r.serveRefreshes(ctx, wakeRefresh) })
 	})
+	wg.Go(func() { panics.Supervise(ctx, r.Log, "sample usage", r.SampleUsage) })
 	wg.Go(func() { r.runLoop(ctx, r.SyncInterval, nil, "sync", r.SyncDue) })
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "look for nodes that run already", r.FindUnadoptedNodes) })
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "compare machine configs", r.CompareConfigs) })
@@ -82,6 +83,10 @@ func (r *Reconciler) Run(ctx context.Context) {
 	wg.Go(func() { r.runLoop(ctx, time.Hour, nil, "delete what is long over", r.Prune) })
 	r.runLoop(ctx, r.CheckInterval, nil, "look at nodes", r.ReconcileNodes)
 	wg.Wait()
+
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+	defer cancel()
+	_ = r.Store.ReleaseNamedLeases(ctx) // otherwise they expire
 }
 
 // KeepGroups brings each group of workers towards its number.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/wait"
+	"github.com/talos-manager/talos-manager/internal/fleet/usage"
 )
 
 // Part selects a section of a node's details.
@@ -75,7 +76,7 @@ func (n *Node) Details(ctx context.Context, parts ...Part) (details client.NodeI
 	}
 	if wants(PartLoad) {
 		details.Load = &after.load
-		details.Load.Busy = percentOf(after.busy-before.busy, after.total-before.total)
+		details.Load.Busy = percentOf(after.cpu.Busy-before.cpu.Busy, after.cpu.Total-before.cpu.Total)
 	}
 	details.Processes = after.processesSince(before)
 	return details, nil
@@ -151,25 +152,17 @@ func (n *Node) readMemoryDetails(ctx context.Context, details *client.NodeInside
 
 // cpuSample holds a node's CPU counters at one moment.
 type cpuSample struct {
-	at          time.Time
-	load        client.NodeLoad
-	busy, total float64
-	processes   []*machine.ProcessInfo
+	at        time.Time
+	load      client.NodeLoad
+	cpu       usage.CPU
+	processes []*machine.ProcessInfo
 }
 
 func (n *Node) takeCPUSample(ctx context.Context, withProcesses bool) (s cpuSample, err error) {
-	stat, err := n.c.MachineClient.SystemStat(ctx, &emptypb.Empty{})
-	if err != nil {
-		return s, n.wrapError("load", err)
+	if s.cpu, err = n.readCPU(ctx); err != nil {
+		return s, err
 	}
-	s.at = time.Now()
-	for _, m := range stat.GetMessages() {
-		c := m.GetCpuTotal()
-		idle := c.GetIdle() + c.GetIowait()
-		s.busy = c.GetUser() + c.GetNice() + c.GetSystem() + c.GetIrq() + c.GetSoftIrq() + c.GetSteal()
-		s.total = s.busy + idle
-		s.load.Booted, s.load.Cores = time.Unix(int64(m.GetBootTime()), 0).UTC(), len(m.GetCpu()) //nolint:gosec // seconds
-	}
+	s.at, s.load.Booted, s.load.Cores = time.Now(), s.cpu.Booted, s.cpu.Cores
 	averages, err := n.c.MachineClient.LoadAvg(ctx, &emptypb.Empty{})
 	if err != nil {
 		return s, n.wrapError("load", err)

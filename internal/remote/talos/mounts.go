@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/siderolabs/talos/pkg/machinery/api/machine"
 	"google.golang.org/protobuf/types/known/emptypb"
 )
 
@@ -17,23 +18,31 @@ type FilesystemUsage struct {
 // FullFilesystems lists the disk-backed file systems that are at least minPercent full. Each appears once, even if it has
 // several mount points.
 func (n *Node) FullFilesystems(ctx context.Context, minPercent int) (all []FilesystemUsage, err error) {
-	resp, err := n.c.MachineClient.Mounts(ctx, &emptypb.Empty{})
-	if err != nil {
-		return nil, n.wrapError("mounts", err)
-	}
+	mounts, err := n.diskMounts(ctx)
 	var seen []string
+	for _, m := range mounts {
+		if slices.Contains(seen, m.GetFilesystem()) {
+			continue
+		}
+		seen = append(seen, m.GetFilesystem())
+		s := spaceOf(m.GetSize(), m.GetAvailable())
+		if used := int((s.Used*100 + s.Size - 1) / s.Size); used >= minPercent { // rounded up, as df does
+			all = append(all, FilesystemUsage{MountPoint: m.GetMountedOn(), UsedPercent: used})
+		}
+	}
+	return all, err
+}
+
+// diskMounts lists the mounts of block devices. It omits loop devices: Talos' read-only images are always full.
+func (n *Node) diskMounts(ctx context.Context) (all []*machine.MountStat, err error) {
+	resp, err := n.c.MachineClient.Mounts(ctx, &emptypb.Empty{})
 	for _, m := range resp.GetMessages() {
 		for _, s := range m.GetStats() {
 			device := s.GetFilesystem()
-			if !strings.HasPrefix(device, "/dev/") || strings.HasPrefix(device, "/dev/loop") || s.GetSize() == 0 || slices.Contains(seen, device) { // Talos' root image is always full
-				continue
-			}
-			seen = append(seen, device)
-			used := s.GetSize() - min(s.GetSize(), s.GetAvailable())
-			if used := int((used*100 + s.GetSize() - 1) / s.GetSize()); used >= minPercent { // rounded up, as df does
-				all = append(all, FilesystemUsage{MountPoint: s.GetMountedOn(), UsedPercent: used})
+			if strings.HasPrefix(device, "/dev/") && !strings.HasPrefix(device, "/dev/loop") && s.GetSize() > 0 {
+				all = append(all, s)
 			}
 		}
 	}
-	return all, nil
+	return all, n.wrapError("mounts", err)
 }

@@ -204,6 +204,7 @@ func (a *App) buildCore(ctx context.Context, o Options, client *http.Client) err
 	if err != nil {
 		return err
 	}
+	a.Store.SetSampleInterval(s.SampleInterval)
 	a.Reconciler.SyncInterval, a.Reconciler.CheckInterval = s.SyncInterval, s.CheckInterval
 	a.Reconciler.HistoryMaxAge, a.Reconciler.HistoryMaxCount = s.HistoryMaxAge, s.HistoryMaxCount
 	return nil

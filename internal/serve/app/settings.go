@@ -17,6 +17,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/usage"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/agekey"
 	"github.com/talos-manager/talos-manager/internal/remote/notify"
 	"github.com/talos-manager/talos-manager/internal/remote/signon"
@@ -87,6 +88,7 @@ var List = []Setting{
 	{"chart-mirror", "CHART_MIRROR", "", "Helm chart repository that replaces those of the built-in add-ons", false},
 	{"sync-every", "SYNC_EVERY", "10m", "how often to sync servers from the accounts", false},
 	{"look-every", "LOOK_EVERY", "30s", "how often to check the nodes", false},
+	{"sample-every", "SAMPLE_EVERY", "1m", "how often to sample node usage, from 5s to 5m; 0 disables usage and pod lists", false},
 	{"rescue-ssh-port", "RESCUE_SSH_PORT", "22", "SSH port of the rescue system; change it only for a simulator", false},
 	{"pace", "PACE", "1", "divisor for wait times; timeouts stay at least 30s. Change it only for a simulator with a faster clock", false},
 	{"history-keep", "HISTORY_KEEP", "8760h", "how long to keep events and finished operations with their logs; each server's last operation is always kept", false},
@@ -138,8 +140,9 @@ type Settings struct {
 	ChartMirror      string
 	SyncInterval     time.Duration
 	CheckInterval    time.Duration
-	RescueSSHPort    int     // for rescue systems
-	Pace             float64 // divides all waiting times
+	SampleInterval   time.Duration // divided by Pace; 0: disabled
+	RescueSSHPort    int           // for rescue systems
+	Pace             float64       // divides all waiting times
 	DrainDelay       time.Duration
 	HistoryMaxAge    time.Duration
 	HistoryMaxCount  int
@@ -249,6 +252,7 @@ func parseSettings(values map[string]string) (Settings, error) {
 		LogFormat: c.parseEnum("log-format", "text", "json"), LogLevel: c.parseEnum("log-level", "debug", "info", "warn", "error"),
 	}
 	s.SSHKey = c.parseSSHKey("ssh-private-key")
+	s.SampleInterval = c.parseSampleInterval(s.Pace)
 	s.SignOn = c.parseSignOn(s.URL)
 
 	if given := map[bool]int{true: 1}; given[s.SealKey != ""]+given[s.SealKeyFile != ""]+given[s.SealKeyCommand != ""] > 1 {
@@ -398,4 +402,15 @@ func (p *settingsParser) parseSSHKey(name string) ssh.Signer {
 		p.fail(name, "%v", err)
 	}
 	return signer
+}
+
+func (p *settingsParser) parseSampleInterval(pace float64) time.Duration {
+	d := p.parseDuration("sample-every", 0)
+	if d == 0 {
+		return 0
+	}
+	if d < usage.MinInterval || d > usage.MaxInterval {
+		p.fail("sample-every", "%q is not between 5s and 5m; use 0 to disable sampling", p.values["sample-every"])
+	}
+	return max(time.Duration(float64(d)/pace), usage.MinInterval)
 }

@@ -129,6 +129,8 @@ func TestAnUnusableSettingIsNamed(t *testing.T) {
 		{"no file with logins", "mirror-logins", "/nowhere/config.json"},
 		{"no duration", "sync-every", "often"},
 		{"more often than Robot allows", "sync-every", "1s"},
+		{"samples too often", "sample-every", "1s"},
+		{"samples too far apart for a rate", "sample-every", "1h"},
 		{"no port", "rescue-ssh-port", "ssh"},
 		{"a pace that stands still", "pace", "0"},
 		{"no network", "trusted-proxies", "10.0.0.0/99"},
