@@ -86,7 +86,7 @@ func (c *clusterModel) changeEndpoint() {
 	c.kubectl("config", "set-cluster", "other", "--server", direct, "--insecure-skip-tls-verify")
 	c.kubectl("config", "set-context", "other", "--cluster", "other", "--user", "admin@"+c.name)
 	c.kubectl("config", "use-context", "other")
-	c.wantOutput("Updated context admin@"+c.name, "up", c.name)
+	c.wantOutput("Updated context admin@"+c.name, "up", c.name, "--yes") // skips unfilled orders
 	c.checkContext(direct, "while another context works")
 	if current := strings.TrimSpace(c.kubectl("config", "current-context")); current != "other" {
 		c.t.Errorf("up switched to context %s", current)
@@ -94,7 +94,7 @@ func (c *clusterModel) changeEndpoint() {
 	c.kubectl("config", "delete-context", "other")
 
 	c.setEndpoint(original)
-	c.wantExit(8, "Updated context admin@"+c.name, "up", c.name, "--timeout", "1ns")
+	c.wantExit(8, "Updated context admin@"+c.name, "up", c.name, "--yes", "--timeout", "1ns")
 	c.checkContext(original, "after the health wait timed out")
 }
 

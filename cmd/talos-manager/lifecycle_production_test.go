@@ -83,7 +83,7 @@ func (c *clusterModel) createLoadBalancer() {
 		}
 		return fmt.Errorf("%s has no load balancer", c.name)
 	}, "cluster", "endpoint", c.name, "--create-load-balancer", "--invalidate-tokens", "--yes", "--wait")
-	c.cli("up", c.name)
+	c.cli("up", c.name, "--yes")
 	c.checkContext(c.record().Endpoint, "with a new load balancer")
 }
 

@@ -53,8 +53,10 @@ func (c *clusterModel) restoreManagerAtRandom() {
 		c.scale(1)
 		c.checkInvariants()
 	}
+	losesPatch := false
+	patch := func() { c.patchAndApply(); losesPatch = true }
 	meanwhile := pick(c.rand,
-		c.scaleAtRandom, c.scaleAtRandom, c.patchAndApply, c.switchFirewall, c.deletePoolMember, func() { c.down() })
+		c.scaleAtRandom, c.scaleAtRandom, patch, c.switchFirewall, c.deletePoolMember, func() { c.down() })
 	hadFirewall, hasFirewall := c.hasFirewall(), false
 	c.restoreManager(pick(c.rand, backupRestore, databaseCopy), func() {
 		meanwhile()
@@ -64,6 +66,9 @@ func (c *clusterModel) restoreManagerAtRandom() {
 		c.setFirewall(hasFirewall)
 	}
 	c.resumeClusters()
+	if losesPatch { // the drift would block upgrades
+		c.change(c.verifySize, "cluster", "apply", c.name, "--yes", "--wait")
+	}
 	if c.isDown() { // its record is back
 		c.remove("down", c.name, "--yes", "--wipe")
 	}
