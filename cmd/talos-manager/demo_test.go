@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -9,11 +10,15 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/wait"
 )
 
 // demoProcess is `talos-manager demo` running as a separate process with an empty environment.
@@ -157,9 +162,29 @@ func TestADemoListensOnOneSocketAndEndsAtCtrlC(t *testing.T) {
 	if strings.Contains(output, "hcloud server list") || d.readEnv()["HCLOUD_ENDPOINT"] != "" {
 		t.Error("it tells of APIs that nobody can reach")
 	}
+	d.waitForLoad()
 	d.interrupt()
 	if code := d.waitForExit(waitTimeout); code != 0 {
 		t.Errorf("exit code %d after Ctrl-C", code)
+	}
+}
+
+// waitForLoad waits until the cluster's chart shows the demo's workload. An idle cluster uses less than two cores.
+func (d *demoProcess) waitForLoad() {
+	env := d.readEnv()
+	c, err := client.New(client.Options{URL: env["TALOS_MANAGER_URL"], Token: env["TALOS_MANAGER_TOKEN"]})
+	if err != nil {
+		d.t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(d.t.Context(), time.Minute)
+	defer cancel()
+	err = wait.Until(ctx, "load in the chart", 250*time.Millisecond, func(ctx context.Context) (bool, error) {
+		history, err := c.ClusterUsageHistory(ctx, "demo", client.LastHour)
+		isLoaded := func(u client.Usage) bool { return u.CPU.Used != nil && *u.CPU.Used > 2 }
+		return slices.ContainsFunc(history.Items, isLoaded), err
+	})
+	if err != nil {
+		d.t.Error(err)
 	}
 }
 

@@ -91,6 +91,7 @@ func (c *clusterModel) powerOffPoolMember() {
 	m := c.pickPoolMember()
 	c.powerOff(m)
 	c.linger(replaceAfter + 2*time.Minute)
+	c.awaitNoUsage(m)
 
 	var remedy []string
 	c.await(func() error {

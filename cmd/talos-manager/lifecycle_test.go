@@ -50,6 +50,7 @@ var actions = []action{
 	{"roll the pool", 2, (*clusterModel).hasPoolMember, (*clusterModel).rollPool},
 	{"delete the pool", 2, (*clusterModel).hasPoolMember, (*clusterModel).deletePool},
 	{"grow a tainted pool", 2, (*clusterModel).canGrowPool, (*clusterModel).growTaintedPool},
+	{"run out of capacity", 3, (*clusterModel).hasOnePoolMember, (*clusterModel).runOutOfCapacity},
 	{"patch and apply", 2, (*clusterModel).isUp, (*clusterModel).patchAndApply},
 	{"upgrade Talos", 2, (*clusterModel).hasOldTalos, (*clusterModel).upgradeTalos},
 	{"upgrade Kubernetes", 2, (*clusterModel).hasOldKubernetes, (*clusterModel).upgradeKubernetes},
@@ -83,6 +84,7 @@ func TestLifecycle(t *testing.T) {
 	default:
 		t.Run("scenario", runScenario)
 		t.Run("production", runProductionScenario)
+		t.Run("usage", runUsageScenario)
 		t.Run("slow", runSlowNodesScenario)
 		t.Run("own-cni", runOwnCNIScenario)
 		t.Run("disaster", runDisasterScenario)

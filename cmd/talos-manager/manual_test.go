@@ -22,7 +22,7 @@ var sharedDemos = [][]string{
 	},
 	{
 		"reference/rest-api", "guides/security", "guides/audit-log", "guides/firewall", "guides/cloud-servers",
-		"guides/node-pools",
+		"guides/node-pools", "guides/usage-and-cost",
 	},
 	{
 		"guides/sso", "guides/users-and-rbac", "guides/bare-metal", "guides/import-cluster",
