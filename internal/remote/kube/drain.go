@@ -98,8 +98,7 @@ func (c *Cluster) listDrainablePods(ctx context.Context, node string) ([]corev1.
 // needsEviction reports whether a pod must leave a node that is drained.
 func needsEviction(p *corev1.Pod) bool {
 	owner := metav1.GetControllerOf(p)
-	ended := p.Status.Phase == corev1.PodSucceeded || p.Status.Phase == corev1.PodFailed
-	return p.Annotations[corev1.MirrorPodAnnotationKey] == "" && !ended && (owner == nil || owner.Kind != "DaemonSet")
+	return p.Annotations[corev1.MirrorPodAnnotationKey] == "" && !hasTerminated(p) && (owner == nil || owner.Kind != "DaemonSet")
 }
 
 // Evict requests the eviction of a pod. blockReason explains a refusal, usually by a disruption budget. A pod that is already

@@ -19,21 +19,15 @@ type DrainSnapshot struct {
 // DrainSnapshot lists all pods, disruption budgets, nodes and volumes.
 func (c *Cluster) DrainSnapshot(ctx context.Context) (*DrainSnapshot, error) {
 	s := &DrainSnapshot{pods: map[string][]corev1.Pod{}, volumes: map[string]*corev1.PersistentVolume{}}
-	for page := (metav1.ListOptions{Limit: maxObjects}); ; {
-		callCtx, cancel := context.WithTimeout(ctx, callTimeout)
-		l, err := c.core.Pods(metav1.NamespaceAll).List(callCtx, page)
-		cancel()
-		if err != nil {
-			return nil, c.wrapError(ctx, err, "list the pods")
-		}
+	err := eachPage(ctx, c.core.Pods(metav1.NamespaceAll).List, func(l *corev1.PodList) {
 		for _, p := range l.Items {
 			if p.Spec.NodeName != "" && needsEviction(&p) {
 				s.pods[p.Spec.NodeName] = append(s.pods[p.Spec.NodeName], p)
 			}
 		}
-		if page.Continue = l.Continue; page.Continue == "" {
-			break
-		}
+	})
+	if err != nil {
+		return nil, c.wrapError(ctx, err, "list the pods")
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
