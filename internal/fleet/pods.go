@@ -36,3 +36,13 @@ type PodList struct {
 	Nodes               map[string]NodePods // by server ID
 	Warnings            []CapacityWarning
 }
+
+// Warning returns the warning of a kind, or the zero value.
+func (l PodList) Warning(kind Shortage) CapacityWarning {
+	for _, w := range l.Warnings {
+		if w.Kind == kind {
+			return w
+		}
+	}
+	return CapacityWarning{}
+}

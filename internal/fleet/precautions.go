@@ -15,6 +15,7 @@ const (
 	PrecautionControlPlanes Precaution = "control-planes"
 	PrecautionDataCentres   Precaution = "data-centres"
 	PrecautionEndpoint      Precaution = "endpoint"
+	PrecautionHeadroom      Precaution = "headroom"
 )
 
 // Goal names what p asks for. It returns "" if p is unknown or cannot be dismissed, like the key: backups are useless without it.
@@ -27,6 +28,7 @@ func (p Precaution) Goal() string {
 		PrecautionControlPlanes: "three control planes",
 		PrecautionDataCentres:   "control planes in several data centers",
 		PrecautionEndpoint:      "a highly available endpoint",
+		PrecautionHeadroom:      "spare capacity for a node failure",
 	}[p]
 }
 
@@ -37,5 +39,6 @@ type Precautions struct {
 	TestPassedAt    time.Time // of the last restore test that passed
 	ControlPlanes   []Server  // running or being installed; they have only ID, State, Location and their addresses
 	HasAlertChannel bool
+	Headroom        CapacityWarning // zero if there is enough
 	Dismissed       []Precaution
 }

@@ -2,6 +2,7 @@ package manage
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"time"
@@ -31,6 +32,9 @@ func LoadCauses(ctx context.Context, s *store.Store, clusterID string) ([]condit
 	if snapshot.Alone, err = loadAloneRuns(ctx, s, clusterID, snapshot.Now); err != nil {
 		return nil, err
 	}
+	if snapshot.PodLists, err = s.PodLists(ctx); err != nil {
+		return nil, err
+	}
 	all := condition.Causes(snapshot)
 	for i := range all[:min(len(all), maxCausesWithChanges)] {
 		c := &all[i]
@@ -46,6 +50,20 @@ func LoadCauses(ctx context.Context, s *store.Store, clusterID string) ([]condit
 		}
 	}
 	return all, nil
+}
+
+// LoadHealthCauses returns the causes of a cluster, followed by those of its checklist.
+func LoadHealthCauses(ctx context.Context, s *store.Store, c fleet.Cluster) ([]condition.Cause, error) {
+	all, causesErr := LoadCauses(ctx, s, c.ID)
+	precautions, err := s.Precautions(ctx)
+	if p := precautions[c.ID]; p != nil {
+		for _, item := range condition.Checklist(c, *p) {
+			if item.Cause != nil {
+				all = append(all, *item.Cause)
+			}
+		}
+	}
+	return all, errors.Join(causesErr, err)
 }
 
 func loadSnapshot(ctx context.Context, s *store.Store, clusterID string) (out condition.Snapshot, err error) {

@@ -3,7 +3,7 @@ package store
 import (
 	"context"
 	"crypto/sha256"
-	"time"
+	"math"
 
 	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -33,6 +33,14 @@ func nodePodsColumns(n *nodePodsRow) columns {
 
 // currentNodePods selects the rows that have not expired at the time $1.
 const currentNodePods = `node_pods JOIN pod_lists USING (cluster_id) WHERE expires_at > $1`
+
+// podListCutoff returns the value of expires_at up to which a list is stale. Without sampling, all are.
+func (s *Store) podListCutoff() int64 {
+	if s.SamplingDisabled() {
+		return math.MaxInt64
+	}
+	return toMicros(s.now())
+}
 
 // SavePodList replaces the pod list of a cluster. It writes only the nodes that differ, and publishes no change.
 func (s *Store) SavePodList(ctx context.Context, l fleet.PodList) error {
@@ -71,7 +79,7 @@ func (s *Store) NodePods(ctx context.Context, serverID string) (fleet.NodePods, 
 		return append(columns{{"listed_at", timeAdapter{&n.ListedAt}}}, nodePodsColumns(n)...)
 	}
 	rows, err := selectAll(ctx, s.reader, withTime, currentNodePods+` AND server_id = $2
-		AND cluster_id = (SELECT v.cluster_id FROM servers v WHERE v.id = $2)`, toMicros(time.Now()), serverID)
+		AND cluster_id = (SELECT v.cluster_id FROM servers v WHERE v.id = $2)`, s.podListCutoff(), serverID)
 	n, err := firstRow(rows, err, nil)
 	return n.NodePods, s.wrapError("read the pods of a node", err)
 }
@@ -79,7 +87,7 @@ func (s *Store) NodePods(ctx context.Context, serverID string) (fleet.NodePods, 
 // NodeRequests returns the requests on a cluster's nodes by server ID. It omits nodes without a current pod list.
 func (s *Store) NodeRequests(ctx context.Context, clusterID string) (map[string]fleet.NodeRequests, error) {
 	rows, err := selectAll(ctx, s.reader, podSummaryColumns, currentNodePods+` AND cluster_id = $2`,
-		toMicros(time.Now()), clusterID)
+		s.podListCutoff(), clusterID)
 	all := map[string]fleet.NodeRequests{}
 	for _, n := range rows {
 		all[n.serverID] = n.Requests
@@ -89,7 +97,7 @@ func (s *Store) NodeRequests(ctx context.Context, clusterID string) (map[string]
 
 // PodLists returns the current pod lists by cluster ID, without their nodes.
 func (s *Store) PodLists(ctx context.Context) (map[string]fleet.PodList, error) {
-	all, err := selectAll(ctx, s.reader, podListColumns, `pod_lists WHERE expires_at > $1`, toMicros(time.Now()))
+	all, err := selectAll(ctx, s.reader, podListColumns, `pod_lists WHERE expires_at > $1`, s.podListCutoff())
 	if err != nil || len(all) == 0 {
 		return nil, s.wrapError("read the capacity warnings", err)
 	}

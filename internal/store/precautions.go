@@ -20,7 +20,8 @@ func (s *Store) Precautions(ctx context.Context) (map[string]*fleet.Precautions,
 		SELECT (SELECT d.id FROM drills d WHERE d.cluster_id = c.id AND d.what LIKE '%"result":"passed"%' ORDER BY d.at DESC LIMIT 1) FROM clusters c)`)
 	dismissals, dismissalsErr := queryAll(ctx, s.reader, scanDismissal, `SELECT COALESCE(cluster_id, ''), precaution FROM dismissed_precautions`)
 	channels, channelsErr := queryAll(ctx, s.reader, scanText, `SELECT id FROM "notifiers" LIMIT 1`)
-	if err := errors.Join(planesErr, plansErr, backupsErr, passedErr, dismissalsErr, channelsErr); err != nil {
+	podLists, podsErr := s.PodLists(ctx)
+	if err := errors.Join(planesErr, plansErr, backupsErr, passedErr, dismissalsErr, channelsErr, podsErr); err != nil {
 		return nil, s.wrapError("read the production checklists", err)
 	}
 
@@ -28,7 +29,7 @@ func (s *Store) Precautions(ctx context.Context) (map[string]*fleet.Precautions,
 	for _, plane := range planes {
 		id := plane.Assignment.ClusterID
 		if all[id] == nil {
-			all[id] = &fleet.Precautions{HasAlertChannel: len(channels) > 0}
+			all[id] = &fleet.Precautions{HasAlertChannel: len(channels) > 0, Headroom: podLists[id].Warning(fleet.NoHeadroom)}
 		}
 		all[id].ControlPlanes = append(all[id].ControlPlanes, plane)
 	}

@@ -27,6 +27,7 @@ type Snapshot struct {
 	Latest   map[string]*fleet.Operation // the newest operation of each of Servers
 	ShutDown map[string]bool             // IDs of the operations in Latest that switch their server off
 	Alone    []AloneRun
+	PodLists map[string]fleet.PodList // by cluster ID
 
 	// Firewalls has the IDs of the clusters whose firewall is on, each with the manager's address that it shuts out, or "".
 	Firewalls map[string]string
@@ -105,7 +106,7 @@ func Causes(s Snapshot) []Cause {
 func rank(c Cause) int {
 	return slices.Index([]bool{
 		c.Level == Broken, c.IsOutage(), c.Kind == KindLostRuns, c.Code == Degraded && c.Level != Working, c.Code == Degraded,
-		c.Code == Asks, c.Code == Stopped, c.Level != Working, true,
+		c.Code == Asks, c.Code == Stopped, c.Level != Working && !c.IsCapacityWarning(), !c.IsCapacityWarning(), true,
 	}, true)
 }
 
@@ -143,7 +144,7 @@ func (d *diagnosis) causes() []Cause {
 	d.faults = slices.DeleteFunc(d.faults, d.isTentative)
 
 	outage, isDown := d.outageCause()
-	all := slices.Concat(d.nodeCauses(), d.faultCauses(isDown), settings)
+	all := slices.Concat(d.nodeCauses(), d.faultCauses(isDown), settings, d.capacityCauses())
 	for i := range all {
 		switch {
 		case isDown:

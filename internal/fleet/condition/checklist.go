@@ -16,6 +16,7 @@ type ChecklistItem struct {
 	Meaning    string // whole sentences
 	Blocked    string // when it can be done, if not now: "After the first backup"
 	ServerID   string // the control plane that should be replaced
+	Cause      *Cause // set if "cluster health" shows the item too
 	Surplus    bool   // ServerID needs no replacement: etcd tolerates as many failures without it
 }
 
@@ -29,6 +30,7 @@ func Checklist(c fleet.Cluster, p fleet.Precautions) []ChecklistItem {
 	all := []ChecklistItem{
 		backupKeyItem(c.Name, p), backupItem(c.Name, p), secondPlaceItem(c.Name, p), alertChannelItem(p), restoreTestItem(c.Name, p),
 		controlPlanesItem(c.Name, len(p.ControlPlanes)), endpointItem(c, p.ControlPlanes), dataCentresItem(c.Name, p.ControlPlanes),
+		headroomItem(c, p.Headroom),
 	}
 	return slices.DeleteFunc(all, func(item ChecklistItem) bool {
 		return item.Title == "" || !item.Done && slices.Contains(p.Dismissed, item.Precaution)

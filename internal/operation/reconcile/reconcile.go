@@ -77,6 +77,7 @@ func (r *Reconciler) Run(ctx context.Context) {
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "keep load balancers", r.KeepBalancers) })
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "start pending add-ons", r.Operations.StartDueAddons) })
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, r.Operations.AlertsDue, "tell people", r.Notify) })
+	wg.Go(func() { r.runLoop(ctx, max(r.Operations.Paced(30*time.Second), time.Second), nil, "list pods", r.ListPods) })
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "summarize hours", r.RecordHours) })
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "refresh prices", r.Cloud.Manager.RefreshDueBills) })
 	wg.Go(func() { r.runLoop(ctx, time.Hour, nil, "compare servers and orders", r.CompareOrders) })

@@ -20,7 +20,7 @@ func (a *api) showClusterHealth(ctx context.Context, in *ByRef) (*body[client.Cl
 	if err != nil {
 		return nil, err
 	}
-	causes, err := manage.LoadCauses(ctx, a.store, c.ID)
+	causes, err := manage.LoadHealthCauses(ctx, a.store, c)
 	if err != nil {
 		return nil, err
 	}

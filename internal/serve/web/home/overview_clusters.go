@@ -114,7 +114,7 @@ func summarizeCluster(c fleet.Cluster, groups []store.NodeGroup, status manage.F
 
 // applyCauses makes the status agree with the cluster's first card. causes are sorted worst first.
 func (sum *clusterSummary) applyCauses(causes []condition.Cause) {
-	i := slices.IndexFunc(causes, func(c condition.Cause) bool { return c.ClusterID == sum.ID })
+	i := slices.IndexFunc(causes, func(c condition.Cause) bool { return c.ClusterID == sum.ID && !c.IsCapacityWarning() })
 	if i < 0 {
 		return
 	}

@@ -40,7 +40,8 @@ func (s *Site) loadResult(ctx context.Context, d *installsData, all []fleet.Oper
 	if err != nil {
 		return err
 	}
-	d.Result.ClusterID, d.Result.Cluster, d.Result.Healthy = c.ID, c.Name, len(causes) == 0
+	d.Result.ClusterID, d.Result.Cluster = c.ID, c.Name
+	d.Result.Healthy = len(causes) == 0 || causes[0].IsCapacityWarning() // these come last
 	d.Result.Warning = c.Health.SchedulingWarning
 	d.Causes = page.CausesPart(causes, c.ID)
 	d.Checklist, err = s.FullChecklistPart(ctx, c)

@@ -142,6 +142,11 @@ func (s *Site) checklistAction(ctx context.Context, c fleet.Cluster, item condit
 		return page.Action{Label: "Add an alert channel…", Href: "/notifiers"}, nil
 	case fleet.PrecautionRestoreTest:
 		return RestoreTestAction(ctx, c), nil
+	case fleet.PrecautionHeadroom:
+		if a, ok := page.RemedyAction(ctx, item.Cause.Remedies[0]); ok {
+			return a, nil
+		}
+		return page.Action{}, nil
 	case fleet.PrecautionEndpoint:
 		return linkToAction(ctx, page.Subject{Cluster: &c}, "cluster endpoint", "Change endpoint…"), nil
 	case fleet.PrecautionControlPlanes:

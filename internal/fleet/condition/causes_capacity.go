@@ -1,0 +1,75 @@
+package condition
+
+import (
+	"fmt"
+	"strconv"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+)
+
+// IsCapacityWarning reports whether c is about resources. Such a cause leaves its cluster healthy.
+func (c Cause) IsCapacityWarning() bool {
+	return c.Kind == KindDiskForecast || c.Kind == KindPendingPods || c.Kind == KindHeadroom
+}
+
+// capacityCauses omits a lack of headroom. That can be a choice, so it is a checklist item, which users can dismiss.
+func (d *diagnosis) capacityCauses() (all []Cause) {
+	for _, w := range d.PodLists[d.cluster.ID].Warnings {
+		if w.Kind == fleet.DiskFillsSoon || w.Kind == fleet.PodsPending {
+			c := capacityCause(d.cluster, w)
+			c.raise(c.ID, false)
+			all = append(all, c)
+		}
+	}
+	return all
+}
+
+func headroomItem(cluster fleet.Cluster, w fleet.CapacityWarning) ChecklistItem {
+	if w.Count == 0 {
+		return ChecklistItem{}
+	}
+	c := capacityCause(cluster, w)
+	meaning := joinSentences(c.Fact+".", c.Meaning)
+	return ChecklistItem{Precaution: fleet.PrecautionHeadroom, Title: c.Headline(), Meaning: meaning, Cause: &c}
+}
+
+func capacityCause(cluster fleet.Cluster, w fleet.CapacityWarning) Cause {
+	c := Cause{
+		ID: faultIDPrefix(cluster.ID) + string(w.Kind), Level: Attention, Began: w.Since,
+		ClusterID: cluster.ID, Cluster: cluster.Name,
+	}
+	pods := fleet.Plural(w.Count, "Pod "+w.Pod, fmt.Sprintf("%d pods, such as %s,", w.Count, w.Pod))
+	switch w.Kind {
+	case fleet.PodsPending:
+		c.Kind, c.Impact = KindPendingPods, "is out of capacity"
+		c.Fact = pods + fleet.Plural(w.Count, " stays", " stay") + " Pending for lack of resources"
+		c.Meaning = "Lower the requests, or add workers that are large enough."
+	case fleet.NoHeadroom:
+		c.Kind, c.Impact = KindHeadroom, "has no spare capacity"
+		c.Fact = pods + " would not fit on other nodes if " + w.Node + " failed"
+	case fleet.DiskFillsSoon:
+		c.Kind, c.Impact, c.ServerIDs = KindDiskForecast, "is running out of disk space", []string{w.ServerID}
+		c.Fact = "At its current rate, the disk of " + w.Node + " fills within " + fleet.FormatCount(w.DaysLeft, "day")
+		if w.Count > 1 {
+			c.Fact += ", followed by " + fleet.FormatCount(w.Count-1, "other disk")
+		}
+		c.Meaning = "Kubernetes evicts pods at 90 %. Delete data, or move pods to another worker."
+		c.Remedies = []Remedy{showServer(w.Node)}
+	}
+	if w.ScaleUp.Monthly != "" {
+		c.Meaning = joinSentences(c.Meaning, "Each new worker costs "+w.ScaleUp.Monthly+" per month.")
+	}
+	c.Remedies = append(c.Remedies, scaleUpRemedy(cluster.Name, w.ScaleUp))
+	return c
+}
+
+func scaleUpRemedy(cluster string, s fleet.ScaleUp) Remedy {
+	switch count := strconv.Itoa(s.Count); {
+	case s.Pool.ID == "":
+		return newRemedy("Add a worker", "", s.Command)
+	case s.Pool.Count < s.Count && !s.Pool.Hold.Paused:
+		return newRemedy("Scale "+s.Pool.Name+" to "+count, "", s.Pool.Command("scale", cluster, "--count", count))
+	}
+	// Scaling could shrink a pool whose nodes have yet to join, or resume a paused one.
+	return labelRemedy(s.Pool.Command("show", cluster))
+}
