@@ -17,16 +17,16 @@ import (
 // An unknown value leaves its mean as it is.
 func (t *tx) addToHistory(ctx context.Context, table, key string, ids []string, at time.Time) error {
 	measures := measureColumns(&usage.Sample{})
-	means := make([]string, len(measures))
-	for i, c := range measures {
-		means[i] = fmt.Sprintf(`%s = COALESCE(h.%[1]s + (excluded.%[1]s - h.%[1]s) / (h.samples + 1), h.%[1]s, excluded.%[1]s)`, c.name)
-	}
+	// A node that has moved to another cluster starts over.
+	const mean = `, %s = CASE WHEN h.cluster_id <> excluded.cluster_id THEN excluded.%[1]s
+		ELSE COALESCE(h.%[1]s + (excluded.%[1]s - h.%[1]s) / (h.samples + 1), h.%[1]s, excluded.%[1]s) END`
+	means := lists.Map(measures, func(c column) string { return fmt.Sprintf(mean, c.name) })
 	add := `
 		INSERT INTO usage_history AS h (span, start, subject_id, cluster_id, samples, ` + measures.names() + `)
 		SELECT $1, $2, ` + key + `, cluster_id, 1, ` + measures.names() + ` FROM ` + table + `
 		WHERE ` + key + ` IN (SELECT key FROM json_each($3)) AND memory_used IS NOT NULL
-		ON CONFLICT (span, start, subject_id) DO UPDATE SET samples = h.samples + 1, ` + strings.Join(means, ", ") + `
-		WHERE h.cluster_id = excluded.cluster_id`
+		ON CONFLICT (span, start, subject_id) DO UPDATE SET cluster_id = excluded.cluster_id,
+			samples = CASE WHEN h.cluster_id <> excluded.cluster_id THEN 1 ELSE h.samples + 1 END` + strings.Join(means, "")
 
 	for span, r := range usage.Rollups(t.store.SampleInterval()) {
 		if _, err := t.ExecContext(ctx, add, string(span), toMicros(at.Truncate(r.Step)), jsonSet(ids)); err != nil {

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/freeport"
 	"github.com/talos-manager/talos-manager/internal/simulator"
 )
 
@@ -33,15 +34,16 @@ func startManagerProcess(b *testing.B, binary string, o Options) (s *runner, pid
 }
 
 // serveOnSimulator is like startManagerProcess with a simulator that runs already. s.stop ends only the manager.
-func serveOnSimulator(b *testing.B, binary string, o Options, sim *simulator.Simulator, world *inventory) (s *runner, pid int) {
+func serveOnSimulator(b *testing.B, binary string, o Options, sim *simulator.Simulator, world *inventory, env ...string) (s *runner, pid int) {
 	b.Helper()
-	const listen = "127.0.0.1:18081"
+	listen := freeport.Address(b)
 	s = &runner{opts: o, inventory: world, sim: sim, url: "http://" + listen, password: "only for figures", startedAt: time.Now()}
 	run := exec.Command(binary, "serve")
 	run.Env = append(os.Environ(), "LISTEN="+listen, "HOST="+s.url, "DATA_DIR="+filepath.Join(o.Dir, "data"), "BASIC_AUTH_PASSWORD="+s.password,
 		"ROBOT_URL="+sim.ExposedRobotURL(), "HCLOUD_ENDPOINT="+sim.ExposedCloudURL(), "FACTORY_URL="+sim.ExposedFactoryURL(),
 		"CHART_MIRROR="+sim.ExposedChartsURL(),
 		fmt.Sprintf("RESCUE_SSH_PORT=%d", sim.SSHPort()), fmt.Sprintf("PACE=%g", o.Speed))
+	run.Env = append(run.Env, env...)
 	err := run.Start()
 	if err != nil {
 		b.Fatal(err)
