@@ -213,7 +213,7 @@ func TestSearchUnderstandsTheWordsThatPeopleUse(t *testing.T) {
 		"logs":                     "/logs",
 		"notifier":                 "/notifiers",
 		"pods server-3":            node + "#usage",
-		"cost":                     "/accounts",
+		"cost":                     "/cost",
 		"sign":                     "/single-sign-on",
 	} {
 		if title, got := l.firstHit(t, words); got != want && (want != "/clusters/" || !strings.HasPrefix(got, want)) {
