@@ -118,7 +118,7 @@ func TestCostKeepsOldPricesAndReportsTheirAge(t *testing.T) {
 		time.Sleep(20 * time.Minute)
 		l.must(nil, l.Manager.RefreshDueBills(t.Context()))
 		l.wantCosts("5.99 EUR + 1 unknown (incomplete)", "unknown", "unknown", "5.99 EUR + 1 unknown (incomplete)")
-		const want = "account cloud cannot be read (its data is 20m old): maintenance"
+		const want = "account cloud cannot be read (its data is 20 min old): maintenance"
 		if got := strings.Join(l.costs().Fleet.Problems, "; "); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
