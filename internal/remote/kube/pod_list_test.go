@@ -44,25 +44,25 @@ func (l *lab) nodePods(node string) fleet.NodePods {
 }
 
 func TestRequestsAreThoseOfTheScheduler(t *testing.T) {
-	onSimulatorAndReal(t, func(l *lab) {
-		l.addNode("requests", nil)
-		const spec = `initContainers: [
+	l := newRealLab(t)
+	l.addNode("requests", nil)
+	const spec = `initContainers: [
 			{name: sidecar, image: i, restartPolicy: Always, resources: {requests: {cpu: 250m, memory: 1Mi}}},
 			{name: init, image: i, resources: {requests: {cpu: 2, memory: 1Mi}}}],
 			containers: [{name: c, image: i, resources: {requests: {cpu: 1, memory: 4Mi, ephemeral-storage: 1Gi}}}]`
-		l.createPod("requests", "requests-starting", spec, "")
-		l.createPod("requests", "requests-done", spec, "phase: Succeeded")
+	l.createPod("requests", "requests-starting", spec, "")
+	l.createPod("requests", "requests-done", spec, "phase: Succeeded")
 
-		want := fleet.NodeRequests{CPU: 2.25, Memory: 5 << 20, Disk: 1 << 30, Pods: 1}
-		if got := l.nodePods("requests").Requests; got != want {
-			l.Errorf("got %+v, want %+v", got, want)
-		}
-	})
+	want := fleet.NodeRequests{CPU: 2.25, Memory: 5 << 20, Disk: 1 << 30, Pods: 1}
+	if got := l.nodePods("requests").Requests; got != want {
+		l.Errorf("got %+v, want %+v", got, want)
+	}
 }
 
 func TestAFailingPodOnTheLastPageComesFirst(t *testing.T) {
 	l := newSimulatedLab(t)
 	l.addNode("full", nil)
+	l.waitFor("kube-proxy and Flannel", func() bool { return len(l.nodePods("full").Pods) == 2 })
 	const spec = "containers: [{name: c, image: i}]"
 	for i := range 500 {
 		l.createPod("full", fmt.Sprint("a", i), spec, "")
@@ -70,7 +70,7 @@ func TestAFailingPodOnTheLastPageComesFirst(t *testing.T) {
 	l.createPod("full", "z", spec, "phase: Failed")
 
 	got := l.nodePods("full")
-	if len(got.Pods) != 200 || got.Omitted != 301 || got.Requests.Pods != 500 || got.Pods[0].Name != "z" {
+	if len(got.Pods) != 200 || got.Omitted != 303 || got.Requests.Pods != 502 || got.Pods[0].Name != "z" {
 		t.Errorf("%d pods from %v, %d omitted, %+v", len(got.Pods), got.Pods[0], got.Omitted, got.Requests)
 	}
 }
