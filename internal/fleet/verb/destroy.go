@@ -28,7 +28,7 @@ var Destroy = Verb{
 	RetryHelp: "Continues if the server is already wiped or deleted. Otherwise starts over.",
 	Duration:  3 * time.Minute,
 	Page: Page{
-		Fate: DeleteServer, Keywords: "delete cloud hetzner terminate cancel cost",
+		RemovalMode: DeleteServer, Keywords: "delete cloud hetzner terminate cancel cost",
 		Summary: "Removes the server from its cluster, and deletes it at Hetzner if the manager created it. Any other server is only wiped and keeps running.",
 	},
 }

@@ -29,8 +29,8 @@ var Leave = Verb{
 	RetryHelp: "Continues if the server is already wiped. Otherwise starts over.",
 	Duration:  5 * time.Minute,
 	Page: Page{
-		Fate:    KeepServer,
-		Summary: "Detaches the node from its cluster and wipes its data. You keep the server, unassigned.",
+		RemovalMode: KeepServer,
+		Summary:     "Detaches the node from its cluster and wipes its data. You keep the server, unassigned.",
 	},
 	FollowUp: FollowUp{Command: "server install", Title: "Reuse the server", Meaning: "It is unassigned and can join another cluster."},
 }

@@ -98,18 +98,18 @@ type Page struct {
 	Dangerous    bool   // menus list it in red, like the operations that wipe
 	WorksWhenOff bool   // offered for a server that is switched off
 	Several      bool   // also has a page for several servers, at /NAME
-	Fate         string // set if the operation is a choice on the page "Remove node", and has no page of its own
+	RemovalMode  string // set if the operation is a choice on the page "Remove node", and has no page of its own
 }
 
-// The fates of a removed node's server.
+// The removal modes say what happens to a removed node's server.
 const (
 	DeleteServer = "delete"
 	KeepServer   = "keep"
 )
 
-// ByFate returns the operation that removes a node with DeleteServer or KeepServer.
-func ByFate(fate string) Verb {
-	return registry[slices.IndexFunc(registry, func(v Verb) bool { return v.Page.Fate == fate })]
+// ByRemovalMode returns the operation that removes a node with DeleteServer or KeepServer.
+func ByRemovalMode(mode string) Verb {
+	return registry[slices.IndexFunc(registry, func(v Verb) bool { return v.Page.RemovalMode == mode })]
 }
 
 // Label returns the operation's name in menus.

@@ -21,7 +21,6 @@ func (l *lab) markOrdered(t *testing.T, name string) string {
 		ID: fleet.NewID(), ClusterID: v.Assignment.ClusterID, AccountID: v.AccountID, State: fleet.OrderJoined,
 		Name: name, ProviderID: v.ProviderID, ServerID: v.ID,
 	}
-	order.Agreed = fleet.Price{Net: "5.99", Currency: "EUR"}
 	must(t, l.store.Edit(t.Context(), "order", nil, func(e *store.Edit) error {
 		_, err := e.CreateOrder(t.Context(), order)
 		return err
@@ -37,7 +36,7 @@ func TestRemovingANodeNeedsAChoiceAndItsName(t *testing.T) {
 	p := l.get(t, "/servers/worker-1", http.StatusOK)
 	p.assertNoText(t, "Destroy…", "Wipe and detach", "Detach from cluster", "Delete server…")
 	p = l.get(t, p.linkWithText(t, "Remove node…"), http.StatusOK)
-	p.assertText(t, "Delete the server", "still costs about 5.99 EUR")
+	p.assertText(t, "Delete the server", "It is billed until")
 	l.get(t, p.linkWithText(t, "Detach only…"), http.StatusOK).assertText(t, "Only its record changes")
 
 	l.submit(t, p, remove, oneValue("confirm", "worker-1"), http.StatusUnprocessableEntity).assertText(t, "Choose what")
@@ -54,6 +53,12 @@ func TestRemovingANodeNeedsAChoiceAndItsName(t *testing.T) {
 	p.assertText(t, "cannot delete it", "Choose what")
 	p.assertNoText(t, "Delete the server")
 	l.get(t, "/servers/control-plane-1/remove-node?ask=now", http.StatusOK).assertText(t, "is the last control plane")
+
+	manual := l.serverNamed(t, "worker-2")
+	must(t, l.store.SetState(t.Context(), manual.ID, manual.State, fleet.Known))
+	p = l.get(t, "/servers/worker-2/destroy", http.StatusOK)
+	p.assertText(t, "cannot delete it")
+	p.assertNoText(t, "is deleted at Hetzner")
 
 	rejected := l.postNoRedirect(t, "/servers/worker-3/leave", url.Values{"form": {"leave"}, "confirm": {"wrong"}})
 	l.get(t, rejected.Header.Get("Location"), http.StatusUnprocessableEntity).assertText(t, "confirmation required")
@@ -80,8 +85,9 @@ func TestAKeptServerIsShownAsStillBilled(t *testing.T) {
 	done := workflow.Change{State: fleet.Succeeded, Finished: new(time.Now()), Release: true}
 	l.updateOperation(t, path.Base(run.path), done)
 
+	must(t, l.nodes.Manager.RefreshDueBills(t.Context()))
 	run = l.get(t, run.path, http.StatusOK)
-	run.assertText(t, "worker-1 is still billed", "5.99 EUR")
+	run.assertText(t, "worker-1 is still billed", "EUR per month")
 	l.get(t, run.linkWithText(t, "Delete server…"), http.StatusOK).assertText(t, "Delete server worker-1")
 	l.get(t, "/", http.StatusOK).assertText(t, "worker-1 is unassigned and still billed")
 }
@@ -104,8 +110,9 @@ func TestAPoolIsScaledDownOrDeletedWithItsServers(t *testing.T) {
 	fill := url.Values{"type": {"cpx32"}, "count": {"1"}, "add": {l.serverNamed(t, "worker-1").ID}}
 	l.submit(t, l.submit(t, l.get(t, form, http.StatusOK), form, fill, http.StatusOK), form, nil, http.StatusOK)
 
-	p := l.get(t, "/servers/worker-1/remove-node", http.StatusOK)
-	p.assertText(t, "will order a replacement")
+	p := l.get(t, "/servers/worker-1/remove-node?ask=now", http.StatusOK)
+	p.assertText(t, "buys a replacement")
+	p.assertNoText(t, "pool scale")
 	p = l.get(t, p.linkWithText(t, "Scale down instead…"), http.StatusOK)
 	l.submit(t, p, form, nil, http.StatusOK).assertText(t, "Remove 1 worker")
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"net/url"
+	"slices"
 
 	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -12,29 +13,31 @@ import (
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
 )
 
-// fateField holds verb.DeleteServer or verb.KeepServer.
-const fateField = "then"
+// modeField holds verb.DeleteServer or verb.KeepServer.
+const modeField = "then"
+
+const notDeletable = "The manager did not create this server, so it cannot delete it."
 
 // removeNode is the page that starts verb.Destroy or verb.Leave, which have the same options. It is not an operation.
 var removeNode = verb.Verb{Kind: "server.remove-node", Options: verb.LeaveOptions{}}
 
 // removal is the choice between deleting and keeping a server.
 type removal struct {
-	fate  string      // "" until the user has chosen
-	order fleet.Order // zero unless the manager may delete the server
+	mode      string // "" until the user has chosen
+	mayDelete bool
 }
 
-// chooseFate makes req a request for the operation that gives the server this fate.
-func (req *request) chooseFate(fate string, order fleet.Order) {
-	req.Verb, req.removal = verb.ByFate(verb.KeepServer), &removal{fate, order}
-	switch fate {
+// chooseMode makes req a request for the operation that has this removal mode.
+func (req *request) chooseMode(mode string) {
+	req.Verb, req.removal = verb.ByRemovalMode(verb.KeepServer), &removal{mode: mode}
+	switch mode {
 	case verb.DeleteServer:
-		req.Verb = verb.ByFate(fate)
+		req.Verb = verb.ByRemovalMode(mode)
 		req.Page.Heading, req.Page.Summary = "Remove %s and delete its server", "The server is deleted at Hetzner."
 	case verb.KeepServer:
 		req.Page.Heading = "Remove %s and keep its server"
 	default:
-		req.removal.fate, req.Does = "", nil
+		req.removal.mode, req.Does = "", nil
 		req.Page.Heading, req.Page.Summary = "Remove node %s", "Drains the node and removes it from its cluster."
 	}
 	req.Page.Label = "Remove node"
@@ -46,24 +49,28 @@ func (s *Site) fitRemoval(r *http.Request, req *request) error {
 		return nil
 	}
 	order, err := manage.OrderOfServer(r.Context(), s.Store, req.server)
-	switch fate := formValues(r).Get(fateField); {
-	case !req.server.IsNode() && fate != verb.KeepServer:
-		req.chooseFate(verb.DeleteServer, order)
+	switch mode := formValues(r).Get(modeField); {
+	case !req.server.IsNode() && mode != verb.KeepServer:
+		req.chooseMode(verb.DeleteServer)
 		req.Page.Label, req.Page.Heading = "Delete server", "Delete server %s"
+		if order.ID == "" { // the dry run refuses
+			req.Page.Summary = notDeletable + " " + s.DescribeBilling(r.Context(), req.server)
+		}
 	case order.ID != "":
-		req.chooseFate(fate, order)
-		// They stay on the page when the choice changes.
-		req.Guards = lists.Union(verb.ByFate(verb.DeleteServer).Guards, verb.ByFate(verb.KeepServer).Guards)
-	case fate == verb.DeleteServer: // the user must notice that the server stays
-		req.chooseFate("", order)
+		req.chooseMode(mode)
+		req.removal.mayDelete = true
+		// The guards stay on the page when the choice changes.
+		req.Guards = lists.Union(verb.ByRemovalMode(verb.DeleteServer).Guards, verb.ByRemovalMode(verb.KeepServer).Guards)
+	case mode == verb.DeleteServer: // the user must notice that the server stays
+		req.chooseMode("")
 	default:
-		req.chooseFate(verb.KeepServer, order)
+		req.chooseMode(verb.KeepServer)
 	}
 	return err
 }
 
-func fateInput(form, fate, billed string) input {
-	field := page.Field{Form: form, Name: fateField, Label: "Server", Value: fate}
+func modeInput(form, mode, billed string) input {
+	field := page.Field{Form: form, Name: modeField, Label: "Server", Value: mode}
 	return input{Kind: pickInput, Field: field, Choices: []page.Choice{
 		{Value: verb.DeleteServer, Name: "Delete the server", Meaning: "It is deleted at Hetzner, and no longer billed."},
 		{Value: verb.KeepServer, Name: "Keep the server", Meaning: "It becomes unassigned. " + billed},
@@ -76,36 +83,40 @@ func (s *Site) addRemoval(ctx context.Context, req request, d *actionData) error
 	if req.removal == nil || !v.IsNode() {
 		return nil
 	}
-	in := fateInput(req.formName(), req.removal.fate, page.DescribeBilling(req.removal.order))
-	if req.removal.order.ID == "" {
-		in.Choices, in.Hint = in.Choices[1:], "The manager did not create this server, so it cannot delete it."
+	in := modeInput(req.formName(), req.removal.mode, s.DescribeBilling(ctx, v))
+	if !req.removal.mayDelete {
+		in.Choices, in.Hint = in.Choices[1:], notDeletable
 	}
 	d.Main, d.DetachURL = []input{in}, req.targetURL()+"/release"
 	mayBeLost := v.State == fleet.Unhealthy || v.Power == fleet.PowerOff || !v.MissingAt.IsZero()
 	d.MoreOpen = d.MoreOpen || mayBeLost
 
 	pool, _, err := s.Store.GroupOf(ctx, v)
-	if pool.ID != "" {
-		scaleDown := page.GroupURL(req.cluster.ID, url.Values{"group": {pool.Name}, "remove": {v.ID}})
-		d.Plan.Warnings = append(d.Plan.Warnings, page.Notice{
-			Tone: page.Attention, Text: "Node pool " + pool.Name + " keeps its count, so it will order a replacement.",
-			Link: page.Option{Value: scaleDown, Name: "Scale down instead…"},
-		})
+	if pool.ID == "" {
+		return err
 	}
+	// A link replaces the dry run's warning, which ends in a command line.
+	warning, err := manage.DescribeLeavingGroup(ctx, s.Store, v)
+	d.Plan.Warnings = slices.DeleteFunc(d.Plan.Warnings, func(n page.Notice) bool { return n.Text == v.Name+": "+warning })
+	scaleDown := page.GroupURL(req.cluster.ID, url.Values{"group": {pool.Name}, "remove": {v.ID}})
+	d.Plan.Warnings = append(d.Plan.Warnings, page.Notice{
+		Tone: page.Attention, Text: "Node pool " + pool.Name + " keeps its count, and buys a replacement.",
+		Link: page.Option{Value: scaleDown, Name: "Scale down instead…"},
+	})
 	return err
 }
 
 // bulkRemove confirms nothing, so each operation prompts for the name of its server.
 func (s *Site) bulkRemove() bulkAction {
-	b := s.bulkVerb(verb.ByFate(verb.KeepServer), nil)
+	b := s.bulkVerb(verb.ByRemovalMode(verb.KeepServer), nil)
 	b.path, b.title, b.button, b.donePrefix = "/remove-nodes", "Remove nodes", "Remove %s…", "Removing "
 	b.summary = "Drains the nodes and removes them from their clusters. You confirm each by name on the next page."
 	b.request = func(r *http.Request) (req request) {
-		req.chooseFate(formValues(r).Get(fateField), fleet.Order{})
+		req.chooseMode(formValues(r).Get(modeField))
 		return req
 	}
 	b.inputs = func(r *http.Request) ([]input, error) {
-		in := fateInput(bulkForm, b.request(r).removal.fate, "It is still billed.")
+		in := modeInput(bulkForm, b.request(r).removal.mode, "It is still billed.")
 		in.Hint = "The manager deletes only servers that it created. It wipes and keeps the others."
 		return []input{in}, nil
 	}

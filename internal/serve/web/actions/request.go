@@ -130,8 +130,8 @@ func (req request) query() url.Values {
 	for _, o := range req.chosenOptions() {
 		query.Set(o.Name, req.values[o.Name])
 	}
-	if req.removal != nil && req.removal.fate != "" {
-		query.Set(fateField, req.removal.fate)
+	if req.removal != nil && req.removal.mode != "" {
+		query.Set(modeField, req.removal.mode)
 	}
 	return query
 }
@@ -160,7 +160,7 @@ func (req request) missingChoice() error {
 	if o, ok := req.optionOf(verb.FreeServers); ok && req.values[o.Name] == "" {
 		return fleet.Errorf(fleet.Invalid, "choose the %s", strings.ToLower(o.Label))
 	}
-	if req.removal != nil && req.removal.fate == "" {
+	if req.removal != nil && req.removal.mode == "" {
 		return fleet.Errorf(fleet.Invalid, "choose what happens to the server")
 	}
 	// An empty list of nodes would select all of them.

@@ -29,7 +29,7 @@ func New(r *records.Site) *Site { return &Site{Site: r} }
 func (s *Site) Pages() map[string]page.PageRoute {
 	all := map[string]page.PageRoute{}
 	for _, v := range generatedVerbs() {
-		if v.Page.Fate == "" { // the others redirect to removeNode
+		if v.Page.RemovalMode == "" { // the others redirect to removeNode
 			all[pathPattern(v)] = page.Show(v.Action(), s.verbLoader(v))
 		}
 	}

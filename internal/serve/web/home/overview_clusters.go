@@ -114,7 +114,10 @@ func summarizeCluster(c fleet.Cluster, groups []store.NodeGroup, status manage.F
 
 // applyCauses makes the status agree with the cluster's first card. causes are sorted worst first.
 func (sum *clusterSummary) applyCauses(causes []condition.Cause) {
-	i := slices.IndexFunc(causes, func(c condition.Cause) bool { return c.ClusterID == sum.ID && !c.IsCapacityWarning() })
+	i := slices.IndexFunc(causes, func(c condition.Cause) bool {
+		isApproval := c.Kind == condition.KindQuestion && sum.Status.Tone == page.Ok // other prompts change the tone
+		return c.ClusterID == sum.ID && !c.IsCapacityWarning() && !isApproval
+	})
 	if i < 0 {
 		return
 	}

@@ -85,7 +85,7 @@ func (s *Site) loadBilledOffers(ctx context.Context, done verb.Verb, nodes []run
 		}
 		actions := page.Actions(ctx, page.Subject{Server: &v, HasOrder: order.ID != ""})
 		actions = slices.DeleteFunc(actions, func(a page.Action) bool { return a.Command != "server destroy" })
-		all = append(all, offer{Title: v.Name + " is still billed", Meaning: page.DescribeBilling(order), Actions: actions})
+		all = append(all, offer{Title: v.Name + " is still billed", Meaning: s.DescribeBilling(ctx, v), Actions: actions})
 	}
 	return all, err
 }

@@ -58,7 +58,7 @@ func serverVerbOffers(subject Subject) []offer {
 			o.applies = false
 		case subject.lacksArgumentOf(v):
 			o.applies = false
-		case v.Page.Fate == verb.KeepServer: // its page offers both fates
+		case v.Page.RemovalMode == verb.KeepServer: // its page offers both modes
 			o = handWritten{
 				v.Command(), v.Action(), "Remove node…", "Remove node %s", removeURL,
 				"delete destroy terminate wipe detach release leave decommission lost", s.IsNode(),

@@ -23,14 +23,6 @@ func GroupURL(clusterRef string, flags url.Values) string {
 	return WithQuery("/clusters/"+url.PathEscape(clusterRef)+"/workers", flags)
 }
 
-// DescribeBilling says what a kept server goes on costing. o is zero unless the manager created the server.
-func DescribeBilling(o fleet.Order) string {
-	if o.ID == "" {
-		return "It is billed until you cancel it at its provider."
-	}
-	return "It still costs about " + o.Agreed.String() + " per month."
-}
-
 // cloudRemedyPage returns the link for a command about Cloud servers, or the zero Option.
 func cloudRemedyPage(remedy fleet.Remedy) Option {
 	switch remedy.Action {

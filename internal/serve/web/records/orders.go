@@ -18,3 +18,11 @@ func (s *Site) OrderOf(ctx context.Context, v fleet.Server) (fleet.Order, error)
 	}
 	return all[0], err
 }
+
+// DescribeBilling says what a kept server goes on costing.
+func (s *Site) DescribeBilling(ctx context.Context, v fleet.Server) string {
+	if cost, err := s.Manager.ServerCost(ctx, v); err == nil && len(cost.Amounts) > 0 {
+		return "It still costs " + cost.String() + " per month."
+	}
+	return "It is billed until it is deleted or cancelled at its provider."
+}
