@@ -34,7 +34,13 @@ func LoadGroupMembers(ctx context.Context, s *store.Store, g fleet.WorkerGroup) 
 	if err != nil {
 		return nil, err
 	}
-	servers, err := s.Servers(ctx, store.ServerFilter{ClusterID: g.ClusterID, Role: fleet.Worker, IncludeMissing: true, WithoutFacts: true})
+	ids := append(lists.Map(orders, func(o fleet.Order) string { return o.ServerID }), g.Added...)
+	if len(ids) == 0 {
+		return nil, nil
+	}
+	servers, err := s.Servers(ctx, store.ServerFilter{
+		IDs: ids, ClusterID: g.ClusterID, Role: fleet.Worker, IncludeMissing: true, WithoutFacts: true,
+	})
 	if err != nil {
 		return nil, err
 	}
