@@ -53,7 +53,7 @@ func TestAClusterIsMadeByClicks(t *testing.T) {
 	takeScreenshots(b, "installed")
 	b.ClickText("Open " + clusterName)
 	b.WaitForText("Healthy", "5 nodes", "control-plane-2")
-	takeScreenshots(b, "cluster")
+	takeScreenshots(b, "first-cluster")
 	b.ClickText("Operations")
 	b.Click("tbody a[href^='/operations/']")
 	b.WaitForText("Done")

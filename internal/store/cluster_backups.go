@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"encoding/json"
+	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -67,6 +68,13 @@ func scanBackup(r row) (b fleet.Backup, err error) {
 	err = r.Scan(&id, &cluster, jsonAdapter{&b}, timeAdapter{&b.At})
 	b.ID, b.ClusterID = id, cluster
 	return b, err
+}
+
+// LastBackupTime returns the time of a cluster's newest backup, or the zero time.
+func (s *Store) LastBackupTime(ctx context.Context, clusterID string) (at time.Time, err error) {
+	const query = `SELECT COALESCE(MAX(at), 0) FROM backups WHERE cluster_id = $1`
+	err = s.reader.QueryRowContext(ctx, query, clusterID).Scan(timeAdapter{&at})
+	return at, s.wrapError("find the last backup", err)
 }
 
 // Backups lists a cluster's backups, newest first.

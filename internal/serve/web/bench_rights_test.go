@@ -139,6 +139,7 @@ func BenchmarkWebLargeScope(b *testing.B) {
 	callers := slices.DeleteFunc(l.benchCallers(b, prod.ID), func(c benchCaller) bool { return c.name != "password" && c.name != "one-cluster" })
 	for _, path := range []string{
 		"/", "/servers", "/servers?search=server-1", "/servers/" + benchServerName(1000), "/search?q=S1234", "/clusters/prod", "/operations", "/events", "/operations/" + installs[0].ID,
+		"/clusters/prod?sort=-cpu",
 	} {
 		b.Run(benchName(idPattern.ReplaceAllString(path, "ID")), func(b *testing.B) {
 			took := l.measureCallers(b, callers, path)

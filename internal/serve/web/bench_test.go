@@ -72,7 +72,11 @@ func newBenchLab(b *testing.B) (*lab, []fleet.Operation) {
 		}
 		return nil
 	}))
+	l.seedInstalls(b, prod, all[benchFree+benchInstalling+benchAssigned:])
+	l.seedPool(b, prod, "web", all[2000:2100]...)
 	l.markOff(b, prod, all[benchServers-3:]...)
+	l.seedUsage(b, "staging", 5)
+	l.seedUsage(b, "prod", 5)
 	must(b, l.store.StartRestoreRun(ctx, fleet.RestoreRun{ClusterID: prod.ID, Actor: "admin", StartedAt: time.Now()}))
 
 	var installs []fleet.Operation
@@ -100,11 +104,14 @@ func (l *lab) benchPaths(b *testing.B, installs []fleet.Operation) []string {
 		"/servers?state=ready&cluster=" + prod.ID, "/servers?search=server-1&cluster=" + prod.ID, "/servers?sort=-memory", "/servers/" + node.Name,
 		"/servers/" + node.Name + "/disks", "/servers/" + node.Name + "/services", "/servers/" + node.Name + "/history",
 		"/clusters", "/clusters/staging", "/clusters/prod", "/clusters/prod/history", "/clusters/prod/backups", "/clusters/prod/access", "/clusters/prod/settings",
-		"/clusters/prod?at=" + time.Now().UTC().Format(time.DateOnly),
+		"/clusters/prod/history?at=" + time.Now().UTC().Format(time.DateOnly),
 		"/clusters/prod/backup", "/clusters/prod/backup-plan", "/clusters/prod/backup-key", "/clusters/prod/restore-test", "/clusters/prod/restore-test/last",
 		"/install", "/install?" + assigned.Encode(), "/install/plan?" + url.Values{"server": assigned["server"][:5]}.Encode(), "/install/plan?" + assigned.Encode(),
-		"/cost", "/clusters/prod/cost",
+		"/cost", "/clusters/prod/cost", "/create-cluster", "/servers/prod-cp-1?range=30d",
 		"/installs", "/operations", page.RunURL(installs[0]), page.RunURL(installs[0]) + "/steps", page.RunURL(installs...),
+	}
+	for _, sort := range []string{"name&page=100", "address", "pool", "version", "age", "-pods", "-cpu&range=30d"} {
+		paths = append(paths, "/clusters/prod?sort="+sort)
 	}
 	for _, bulk := range []string{"/apply", "/power", "/uncordon", "/rescue", "/servers/assign", "/servers/vswitch"} {
 		paths = append(paths, bulk+"?all=true&of="+url.QueryEscape("search=server-1")) // 1,000 nodes, the most that a bulk action takes

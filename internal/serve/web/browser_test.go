@@ -35,6 +35,7 @@ func (l *lab) pagePaths(t testing.TB) []string {
 		l.seedConfigPages, l.seedGalleryPages, l.seedClusterPages, l.seedFirewallPages, l.seedAddonPages,
 		l.seedCloudPages, l.seedOperationPages, l.seedLogPages, l.seedMirrorPage, l.seedNotifierPage,
 		l.seedPeoplePages, l.seedTokenPages, l.seedSignOnPage, l.seedExtensionPages, l.seedAuditPages,
+		l.seedUsagePages,
 	} {
 		all = append(all, more(t)...)
 	}

@@ -44,20 +44,23 @@ func TestFewNodesGetALineEachWithTroubleFirst(t *testing.T) {
 	}
 }
 
-func TestHundredsOfNodesAreBarsBySite(t *testing.T) {
+func TestHundredsOfNodesArePagedWithProblemsFirst(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	robot, _ := l.addAccounts(t)
 	_, nodes := l.addRunningCluster(t, robot, "prod", 3, 398)
-	for _, n := range nodes[10:20] {
+	for _, n := range nodes[110:120] {
 		must(t, l.store.SetState(t.Context(), n.ID, fleet.Ready, fleet.Unhealthy))
 	}
-	p := l.get(t, "/clusters/prod", http.StatusOK)
-	p.assertText(t, "FSN1, 201 nodes", "Degraded", "391 Ready", "10 Not Ready", "And 2 more", "View all 401 servers")
-	if strings.Contains(p.source, nodes[400].ID) {
-		t.Error("a healthy node has a square or a line")
+	for _, n := range nodes[200:203] { // two of them are one group
+		must(t, l.store.SetState(t.Context(), n.ID, fleet.Ready, fleet.Broken))
 	}
-	l.get(t, "/clusters", http.StatusOK).assertText(t, "3 of 3 ready", "388 of 398 ready")
+	p := l.get(t, "/clusters/prod", http.StatusOK)
+	p.assertText(t, "Degraded", "388 Ready", "10 Not Ready", "1–25 of 401")
+	if problems, _, _ := strings.Cut(p.nodeNames(), "cp-1"); len(strings.Fields(problems)) != 13 {
+		t.Errorf("the rows are %s", p.nodeNames())
+	}
+	l.get(t, "/clusters", http.StatusOK).assertText(t, "3 of 3 ready", "385 of 398 ready")
 }
 
 func TestEveryTabHasTheStateAndFollowsIt(t *testing.T) {

@@ -2,6 +2,7 @@ package web_test
 
 import (
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
@@ -33,13 +34,13 @@ func TestAMomentOfTheStripOpensWithItsEventsAndLogs(t *testing.T) {
 	day := l.seedOutage(t, c)
 	date, base := day.Format(time.DateOnly), "/clusters/"+c.ID
 
-	p := l.get(t, base, http.StatusOK)
+	p := l.get(t, base+"/history", http.StatusOK)
 	p.assertText(t, day.Format("2 Jan")+", down for 19 min", "Talos v1.14.1")
 	p.assertNoText(t, "Logs, 09:07")
-	if !p.linksTo(base + "?at=" + date + "#moment") {
+	if !p.linksTo(base + "/history?at=" + date + "#moment") {
 		t.Error("the outage is no link")
 	}
-	p = l.get(t, base+"?at="+date, http.StatusOK)
+	p = l.get(t, base+"?at="+date, http.StatusOK) // the address in earlier releases
 	p.assertText(t, "09:00 admin Changed the MTU", "Logs, 09:07 to 09:36")
 	logs := "/logs?from=" + date + "T09%3A07&to=" + date + "T09%3A36"
 	if !p.linksTo(logs) {
@@ -79,6 +80,10 @@ func TestADayListsCausesAndTheHistoryKeepsTheirSymptoms(t *testing.T) {
 	p.assertText(t, "Problem "+nodes[0].Name+": the Talos API is unreachable", "Problem The endpoint is unreachable",
 		"Kubernetes API: unavailable", "an hour before Ongoing", "PLEG is not healthy Ongoing")
 	details := []string{"dial tcp Ongoing", "NodeStatusUnknown Ongoing", "some members run Ongoing"}
-	p.assertNoText(t, details...)
+	for _, detail := range details {
+		if strings.Contains(textOf(p.byID("moment")), detail) {
+			t.Errorf("the day lists %q", detail)
+		}
+	}
 	l.get(t, "/clusters/prod/history", http.StatusOK).assertText(t, details...)
 }

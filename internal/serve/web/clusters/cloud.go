@@ -14,6 +14,7 @@ type cloudData struct {
 	ClusterID  string
 	Unfinished []string // the names of the orders that are not nodes yet
 	Groups     []groupRow
+	PoolCosts  map[string]client.CostSum
 
 	Balancer, Network         fleet.CloudLink
 	BalancerName, NetworkName string
@@ -25,10 +26,11 @@ type groupRow struct {
 	Advice fleet.Advice // what helps if the group is held
 }
 
-func (s *Site) loadCloudPart(ctx context.Context, f frame) (page.Part, error) {
+func (s *Site) loadCloudData(ctx context.Context, f frame, cost client.ClusterCost) (cloudData, error) {
 	c := f.Cluster
 	d := cloudData{
 		ClusterID: c.ID, Balancer: c.Cloud.Balancer, BalancerName: c.LoadBalancer, Targets: balancerStatus(c), Network: c.Cloud.Network, NetworkName: c.CloudNetwork,
+		PoolCosts: cost.Pools,
 	}
 	for _, order := range f.orders {
 		if order.State.IsUnfinished() && order.GroupID == "" {
@@ -37,7 +39,17 @@ func (s *Site) loadCloudPart(ctx context.Context, f frame) (page.Part, error) {
 	}
 	var err error
 	d.Groups, err = s.loadGroupRows(ctx, c)
-	return page.NewPart("cluster-cloud", d, cloudCards), err
+	return d, err
+}
+
+func (d cloudData) poolsByServer() page.Names {
+	pools := page.Names{}
+	for _, g := range d.Groups {
+		for _, m := range g.Members {
+			pools[m.ServerID] = g.Name
+		}
+	}
+	return pools
 }
 
 func (s *Site) loadGroupRows(ctx context.Context, c fleet.Cluster) (rows []groupRow, err error) {
@@ -87,22 +99,16 @@ func (g groupRow) hint() []page.HintPiece {
 	return page.SplitHint(fleet.Operation{Hint: g.Advice.Text, Cause: fleet.Cause{Remedies: g.Advice.Remedies}})
 }
 
-// listedMembers returns all members of a small group, and those of a large one that are not ready.
-func (g groupRow) listedMembers() (all []client.GroupMember) {
+// memberNotes returns what the node table does not say about the members.
+func (g groupRow) memberNotes() (notes []string) {
 	for _, m := range g.Members {
-		if len(all) < page.MaxNodeRows && (len(g.Members) <= page.MaxNodeRows || m.State != client.MemberReady) {
-			all = append(all, m)
+		if m.State != client.MemberReady && m.State != client.MemberNotReady {
+			notes = append(notes, m.Name+" ("+m.State+")")
+		} else if m.Foreign {
+			notes = append(notes, m.Name+" (created manually, never deleted)")
 		}
 	}
-	return all
-}
-
-func groupMemberStatus(m client.GroupMember) page.Status {
-	tones := map[string]page.Tone{
-		client.MemberReady: page.Ok, client.MemberOrdered: page.Working, client.MemberJoining: page.Working, client.MemberLeaving: page.Working,
-		client.MemberNotReady: page.Attention, client.MemberFailed: page.Broken,
-	}
-	return page.Status{Tone: tones[m.State], Label: fleet.Capitalize(m.State)}
+	return notes
 }
 
 func describeReplacement(g client.WorkerGroup) string {

@@ -1,8 +1,12 @@
 package clusters
 
 import (
+	"context"
 	"net/http"
+	"time"
 
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation/health"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
 	"github.com/talos-manager/talos-manager/internal/serve/web/records"
@@ -16,7 +20,24 @@ func (s *Site) LoadOverviewPage(r *http.Request) (page.View, error) {
 	if err != nil {
 		return page.View{}, err
 	}
-	nodes, err := s.loadNodeList(ctx, f)
+	base := "/clusters/" + f.Cluster.ID
+	if r.URL.Query().Has("at") && !page.IsStream(r) { // earlier releases had the 30 days here
+		return page.View{}, page.RedirectError{To: base + "/history?" + r.URL.RawQuery}
+	}
+	q := parseOverviewQuery(r, base)
+	charts, err := s.loadUsage(ctx, f.Cluster.ID, q)
+	if err != nil {
+		return page.View{}, err
+	}
+	facts, err := s.loadKeyFacts(ctx, f.Cluster, charts.Current)
+	if err != nil {
+		return page.View{}, err
+	}
+	cloud, err := s.loadCloudData(ctx, f, facts.Cost)
+	if err != nil {
+		return page.View{}, err
+	}
+	nodes, err := s.loadNodeList(ctx, f, q, cloud.poolsByServer())
 	if err != nil {
 		return page.View{}, err
 	}
@@ -32,15 +53,6 @@ func (s *Site) LoadOverviewPage(r *http.Request) (page.View, error) {
 	if err != nil {
 		return page.View{}, err
 	}
-	cloud, err := s.loadCloudPart(ctx, f)
-	if err != nil {
-		return page.View{}, err
-	}
-	base := "/clusters/" + f.Cluster.ID
-	strip, openDay, err := s.LoadStripPart(r, records.StripSubject{ClusterID: f.Cluster.ID, Since: f.Cluster.BootstrappedAt, URL: base, HistoryURL: base + "/history"})
-	if err != nil {
-		return page.View{}, err
-	}
 
 	var report *nodeReport
 	if page.WantsFreshQuery(r) {
@@ -51,26 +63,61 @@ func (s *Site) LoadOverviewPage(r *http.Request) (page.View, error) {
 		report = newNodeReport(answers)
 	}
 
-	changes := records.ChangesPart(history, base+"/history")
-	v := f.view("", overviewTab(nodes, strip, cloud, extensions, checklist, changes, report),
-		strip, cloud, extensions, checklist, page.NewPart("cluster-nodes", nodes, nodesCard), changes)
+	parts := []page.Part{
+		page.NewPart("cluster-facts", facts, keyFactsCard), charts.Part(), checklist,
+		page.NewPart("cluster-nodes", nodes, nodesCard), page.NewPart("cluster-cloud", cloud, cloudCards),
+		extensions, records.ChangesPart(history, base+"/history"),
+	}
+	v := f.view("", overviewTab(report, parts), parts...)
 	v.ReloadOn = func(c store.Change) bool {
-		return reloadOn("events", "hours", "orders", "worker_groups")(c) || records.AffectsChecklist(c)
+		return reloadOn("events", "orders", "worker_groups")(c) || records.AffectsChecklist(c)
 	}
 	v.Sheet = func() (page.Sheet, error) { return s.loadNodeSheet(r, f) }
 	if report != nil {
 		v.Address += "?ask=now"
 		v.Sheet = func() (page.Sheet, error) { return report.sheet(f.Cluster.Name), nil }
 	} else {
-		v.Address += openDay
+		v.Address = charts.Address(charts.Path)
 	}
-	name := f.Cluster.Name
-	v.Commands = []page.Command{
+	v.Commands = overviewCommands(f.Cluster.Name)
+	return v, nil
+}
+
+func overviewCommands(name string) []page.Command {
+	return []page.Command{
 		{Label: "Show the cluster and its servers", CLI: "cluster show " + name, API: "GET /api/v1/clusters/" + name},
 		{Label: "Check its nodes, etcd and Kubernetes API", CLI: "cluster health " + name, API: "GET /api/v1/clusters/" + name + "/health"},
 		{Label: "List its servers", CLI: "server list --cluster " + name, API: "GET /api/v1/servers?cluster=" + name},
+		{Label: "Show the usage of its nodes", CLI: "cluster top " + name, API: "GET /api/v1/clusters/" + name + "/usage"},
 	}
-	return v, nil
+}
+
+func (s *Site) loadUsage(ctx context.Context, clusterID string, q overviewQuery) (page.UsageHistory, error) {
+	h := page.UsageHistory{Path: q.withoutRange(), Range: q.Range, Disabled: s.Store.SamplingDisabled()}
+	current, err := s.Store.ClusterUsages(ctx)
+	if err != nil {
+		return h, err
+	}
+	h.Current, h.Unsampled = current[clusterID].Usage, current[clusterID].Unsampled
+	h.Samples, err = s.Store.UsageHistory(ctx, clusterID, q.Range)
+	return h, err
+}
+
+type keyFacts struct {
+	ClusterID, Endpoint string
+	Pods                *int
+	LastBackup          time.Time
+	Cost                client.ClusterCost
+}
+
+func (s *Site) loadKeyFacts(ctx context.Context, c fleet.Cluster, now client.Usage) (keyFacts, error) {
+	costs, err := s.Manager.Costs(ctx)
+	if err != nil {
+		return keyFacts{}, err
+	}
+	facts := keyFacts{ClusterID: c.ID, Endpoint: c.Endpoint, Pods: now.Pods, Cost: costs.Of(c.ID)}
+	facts.LastBackup, err = s.Store.LastBackupTime(ctx, c.ID)
+	return facts, err
 }
 
 // loadNodeSheet returns the servers of the cluster for export. The page itself only asks whether there is a row.

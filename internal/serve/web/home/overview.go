@@ -106,6 +106,9 @@ func (s *Site) loadOverview(r *http.Request) (d overview, err error) {
 		return d, err
 	}
 	d.Clusters = s.newClusterList(ctx, d.All)
+	if err := s.addUsageAndCost(ctx, &d.Clusters); err != nil {
+		return d, err
+	}
 	if err := s.addStrips(ctx, d.Clusters.Lines); err != nil {
 		return d, err
 	}

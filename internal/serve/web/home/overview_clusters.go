@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/condition"
 	"github.com/talos-manager/talos-manager/internal/manage"
@@ -17,7 +18,7 @@ import (
 )
 
 const (
-	maxClusterLines = 12 // in a larger fleet, a healthy cluster shows only its name
+	maxClusterLines = 12 // in a larger fleet, a healthy cluster shows only its name, usage and cost
 	maxClusterNames = 60
 	maxSquares      = 12 // a larger cluster shows a bar
 )
@@ -33,6 +34,8 @@ type clusterSummary struct {
 
 	Talos, Kubernetes records.Version // set by newClusterList
 	Strip             records.Strip   // set by addStrips
+	Usage             client.Usage    // set by addUsageAndCost
+	Cost              client.CostSum
 
 	cluster                fleet.Cluster
 	controlPlanes, workers readyCount
@@ -45,8 +48,9 @@ type readyCount struct{ ready, all int }
 // clusterList is the card of clusters.
 type clusterList struct {
 	Lines   []clusterSummary
-	Healthy []clusterSummary // shown by name only
+	Healthy []clusterSummary // shown in brief
 	Omitted int
+	Cost    *client.CostSum // of the fleet; nil for users without a global role
 }
 
 // loadClusterSummaries returns the most urgent cluster first.
@@ -188,6 +192,26 @@ func (s *Site) addStrips(ctx context.Context, lines []clusterSummary) error {
 		lines[i].Strip = strips[lines[i].ID]
 	}
 	return err
+}
+
+func (s *Site) addUsageAndCost(ctx context.Context, list *clusterList) error {
+	usages, err := s.Store.ClusterUsages(ctx)
+	if err != nil {
+		return err
+	}
+	costs, err := s.Manager.Costs(ctx)
+	if err != nil {
+		return err
+	}
+	for _, shown := range [][]clusterSummary{list.Lines, list.Healthy} {
+		for i, c := range shown {
+			shown[i].Usage, shown[i].Cost = usages[c.ID].Usage, costs.Of(c.ID).Monthly
+		}
+	}
+	if costs.Fleet != nil {
+		list.Cost = &costs.Fleet.Monthly
+	}
+	return nil
 }
 
 // countServers returns the number of servers in the clusters.

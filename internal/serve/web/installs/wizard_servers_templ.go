@@ -829,7 +829,7 @@ func listFoot(d serversData) templ.Component {
 			}
 		}
 		if d.List.Matching > page.PerPage || d.List.Filter.Page > 1 {
-			templ_7745c5c3_Err = page.PageLinks(d.List.Filter.Page, d.List.Matching, d.listURL).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.PageLinks(d.List.Filter.Page, page.PerPage, d.List.Matching, d.listURL).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}

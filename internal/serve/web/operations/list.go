@@ -97,17 +97,6 @@ func (o listQuery) sortURL(column string) string {
 	return o.pageURL(1)
 }
 
-// ariaSort returns the aria-sort attribute of a column's header.
-func (o listQuery) ariaSort(column string) string {
-	switch o.Sort {
-	case column:
-		return "ascending"
-	case "-" + column:
-		return "descending"
-	}
-	return "none"
-}
-
 func stateOptions() []page.Option {
 	return []page.Option{
 		{Value: "", Name: "Any state"},

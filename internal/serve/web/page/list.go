@@ -18,6 +18,17 @@ const PerPage = 50
 // PageCount returns the number of pages for total rows, at least 1.
 func PageCount(total int) int { return max(1, (total+PerPage-1)/PerPage) }
 
+// AriaSort returns the aria-sort attribute of a column's header.
+func AriaSort(sort, column string) string {
+	switch sort {
+	case column:
+		return "ascending"
+	case "-" + column:
+		return "descending"
+	}
+	return "none"
+}
+
 // HistoryLength is the number of past entries that a page lists next to other content.
 const HistoryLength = 10
 

@@ -14,13 +14,14 @@ import (
 
 // UsageHistory is the data of the usage charts of a node or a cluster.
 type UsageHistory struct {
-	Path     string // of the page, for the links to other ranges
-	Range    client.UsageRange
-	Current  client.Usage
-	Samples  []client.Usage // evenly spaced, oldest first
-	Marks    []ChartMark    // newest first
-	Network  bool           // adds the chart of network traffic
-	Disabled bool           // sampling is off
+	Path      string // of the page, for the links to other ranges
+	Range     client.UsageRange
+	Current   client.Usage
+	Samples   []client.Usage // evenly spaced, oldest first
+	Marks     []ChartMark    // newest first
+	Network   bool           // adds the chart of network traffic
+	Unsampled int            // nodes that Current lacks
+	Disabled  bool           // sampling is off
 }
 
 // ChartMark is an event on the time axis.
@@ -76,7 +77,7 @@ func (h UsageHistory) charts() []chart {
 	axis := TimeAxis{From: samples[0].Time, To: samples[len(samples)-1].Time.Add(step)}
 
 	var all []chart
-	for _, r := range []Resource{CPU, Memory, Disk} {
+	for _, r := range Resources {
 		now := r.of(h.Current)
 		c := chart{title: r.Name, format: r.format, axis: axis, current: r.describe(now)}
 		c.area.name, c.dashed.name, c.limit.name = "Used", "Requested", "Capacity"
@@ -113,6 +114,8 @@ var (
 	CPU    = Resource{"CPU", func(u client.Usage) client.ResourceUsage { return u.CPU }, formatCores}
 	Memory = Resource{"Memory", func(u client.Usage) client.ResourceUsage { return u.Memory }, formatMemory}
 	Disk   = Resource{"Disk", func(u client.Usage) client.ResourceUsage { return u.Disk }, formatDisk}
+
+	Resources = []Resource{CPU, Memory, Disk}
 )
 
 func (r Resource) describe(u client.ResourceUsage) string {
@@ -121,6 +124,16 @@ func (r Resource) describe(u client.ResourceUsage) string {
 		return "unknown"
 	}
 	return fmt.Sprintf("%.0f %% of %s", *percent, r.format(*u.Capacity))
+}
+
+// UsageSummary returns the known shares as text: "CPU 12 % · Memory 40 %".
+func UsageSummary(u client.Usage) (text string) {
+	for _, r := range Resources {
+		if percent := usage.Percent(r.of(u).Used, r.of(u).Capacity); percent != nil {
+			text = JoinNonEmpty(text, fmt.Sprintf("%s %.0f %%", r.Name, *percent))
+		}
+	}
+	return text
 }
 
 func formatCores(v float64) string  { return usage.FormatCores(v) + " cores" }

@@ -17,11 +17,12 @@ import (
 // maxFleetChecklistRows limits the checklist of several clusters.
 const maxFleetChecklistRows = 5
 
-// checklist is the card "Before the first bad night".
+// checklist is the card "Production checklist".
 type checklist struct {
 	Rows    []ChecklistRow
-	Done    int // rows that are done
-	Omitted int // missing items that did not fit
+	Done    int  // rows that are done
+	Omitted int  // missing items that did not fit
+	Open    bool // unfolded at first
 }
 
 // ChecklistRow is an item of a checklist with its button.
@@ -37,7 +38,7 @@ func (s *Site) FullChecklistPart(ctx context.Context, c fleet.Cluster) (page.Par
 	if err != nil {
 		return page.Part{}, err
 	}
-	return s.checklistPart(ctx, checklist{Rows: rows}, c)
+	return s.checklistPart(ctx, checklist{Rows: rows, Open: true}, c)
 }
 
 // ChecklistPart returns the live part with the missing precautions of the clusters that can be taken now. The part is hidden if

@@ -91,14 +91,3 @@ func (f ServerFilter) SortURL(column string) string {
 	f.Sort, f.Page = column, 1
 	return f.URL()
 }
-
-// AriaSort returns the aria-sort value of a column's header.
-func (f ServerFilter) AriaSort(column string) string {
-	switch {
-	case f.Sort == column:
-		return "ascending"
-	case f.Sort == "-"+column:
-		return "descending"
-	}
-	return "none"
-}
