@@ -103,7 +103,7 @@ func TestTheWizardLeadsFromFreeServersToInstalls(t *testing.T) {
 	p.assertText(t, "New cluster", "Disks unknown: will restart", "No restart now: disks inspected", "Restart and inspect disks")
 	l.submit(t, p, "/install/prepare", nil, http.StatusUnprocessableEntity).assertText(t, "No servers selected")
 	l.submit(t, p, "/install/prepare", oneValue("server", unread.ID), http.StatusUnprocessableEntity).assertText(t, "A new cluster needs a control plane")
-	p = l.submit(t, p, "/install/prepare", url.Values{"server": {plane.ID, unread.ID}, "name": {"Not a name"}, "privateNetwork": {"10.0.0.0/24"}}, http.StatusUnprocessableEntity)
+	p = l.submit(t, p, "/install/prepare", url.Values{"server": {plane.ID, unread.ID}, "name": {"Not a name"}, "network": {"10.0.0.0/24"}}, http.StatusUnprocessableEntity)
 	p.assertText(t, "control-plane-2") // still the whole list
 	l.assertNoOperations(t)
 

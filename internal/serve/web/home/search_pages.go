@@ -53,6 +53,7 @@ func taskHits() []hit {
 		{Icon: "do", Title: "Add a server manually", Href: "/servers/add", Keywords: "other provider new by hand its address"},
 		{Icon: "do", Title: "Create cluster", Href: records.CreateClusterPath, Keywords: "a new add import"},
 		{Icon: "do", Title: "Adopt a running cluster", Href: "/clusters/adopt", Keywords: "take over import"},
+		{Icon: "do", Title: "Import secrets", Href: records.CreateClusterPath + "/secrets", Keywords: "disaster recovery"},
 		{Icon: "do", Title: "Create a config", Href: "/configs#new-config", Needs: "create-config", Keywords: "new add"},
 		{Icon: "do", Title: "Create a schematic", Href: "/schematics/new", Keywords: "new add extension"},
 		{Icon: "do", Title: "Create an API token", Href: "/tokens#new-token", Keywords: "new add"},

@@ -1,6 +1,7 @@
 package installs
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"net/url"
@@ -78,6 +79,7 @@ func (s *Site) assignServers(r *http.Request, servers []fleet.Server) records.Bu
 		if err != nil {
 			return records.BulkResult{Err: err}
 		}
+		n.PrivateNetwork = cmp.Or(n.PrivateNetwork, strings.TrimSpace(r.PostFormValue("privateNetwork"))) // its released name
 		req.NewCluster = &n
 	}
 	for _, id := range ids { // servers on other pages of the list have no field, and get their default role
