@@ -66,10 +66,20 @@ func clusterUsageColumns(r *usageRow) columns {
 }
 
 // SaveUsage stores the samples of all nodes of a cluster, by server ID, and their sum. It uses several transactions,
-// and publishes no change.
+// and publishes no change. It skips servers and clusters that were deleted in the meantime.
 func (s *Store) SaveUsage(ctx context.Context, clusterID string, at time.Time, nodes map[string]usage.Sample) error {
-	for ids := range slices.Chunk(slices.Sorted(maps.Keys(nodes)), usageBatchSize) {
+	found, err := queryAll(ctx, s.reader, scanText, `SELECT id FROM clusters WHERE id = $1`, clusterID)
+	if len(found) == 0 {
+		return s.wrapError("save the usage of a cluster", err)
+	}
+
+	for batch := range slices.Chunk(slices.Sorted(maps.Keys(nodes)), usageBatchSize) {
 		err := s.write(ctx, "save the usage of nodes", func(t *tx) error {
+			ids, err := queryAll(ctx, t, scanText, `
+				SELECT id FROM servers WHERE id IN (SELECT key FROM json_each($1)) ORDER BY id`, jsonSet(batch))
+			if err != nil {
+				return err
+			}
 			for _, id := range ids {
 				sample := nodes[id]
 				sample.Time = at

@@ -96,8 +96,7 @@ func (s *Store) ExpireUsage(ctx context.Context) error {
 // and each round would write all over that.
 func (s *Store) PruneUsage(ctx context.Context) error {
 	deleted, err := queryAll(ctx, s.reader, scanText, `
-		SELECT DISTINCT subject_id FROM usage_history WHERE span = $1
-		EXCEPT SELECT id FROM servers EXCEPT SELECT id FROM clusters`, string(client.LastMonth))
+		SELECT DISTINCT subject_id FROM usage_history EXCEPT SELECT id FROM servers EXCEPT SELECT id FROM clusters`)
 	if len(deleted) > 0 {
 		_, err = s.writer.ExecContext(ctx, `
 			DELETE FROM usage_history WHERE subject_id IN (SELECT key FROM json_each($1))`, jsonSet(deleted))

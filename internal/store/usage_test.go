@@ -37,7 +37,7 @@ func (l *usageLab) saveAfter(t *testing.T, d time.Duration, cores *float64) {
 	l.now = l.now.Add(d)
 	s := usage.Sample{Booted: noon.Add(d / 60)}
 	s.CPU.Used, s.Memory.Used = cores, new(1e9)
-	must(0, l.SaveUsage(t.Context(), l.cluster.ID, l.now, map[string]usage.Sample{l.server.ID: s}))(t)
+	must(0, l.SaveUsage(t.Context(), l.cluster.ID, l.now, map[string]usage.Sample{l.server.ID: s, "deleted": {}}))(t)
 }
 
 // wantCPU compares a history from its first value on. A gap is "_".
@@ -137,6 +137,7 @@ func TestUsageStaysWithItsCluster(t *testing.T) {
 
 		execSQL(t, l.Store, `DELETE FROM servers`)
 		must(0, l.RemoveCluster(ctx, other.ID))(t)
+		l.saveAfter(t, time.Minute, new(5.0)) // a round that began before the deletion
 		must(0, l.PruneUsage(ctx))(t)
 		if n := l.countPoints(t); n != 3 {
 			t.Errorf("%d points are left, want the 3 of prod itself", n)

@@ -23,7 +23,7 @@ func (r *Reconciler) ListPods(ctx context.Context) error {
 	if r.Store.SamplingDisabled() {
 		return nil
 	}
-	if held, err := r.Store.AcquireLease(ctx, "usage", r.Store.SampleInterval()*3/2); !held {
+	if held, err := r.acquireSamplingLease(ctx); !held {
 		return err
 	}
 	clusters, clustersErr := r.Store.ClusterHealths(ctx, "")

@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"slices"
@@ -32,6 +33,7 @@ type sampledNode struct {
 	server  fleet.Server
 	round   time.Time // the last one that listed the node
 	conn    *talos.Node
+	secrets []byte        // the cluster's, when conn was opened
 	reading usage.Reading // the last one that it answered
 }
 
@@ -54,6 +56,11 @@ func (r *Reconciler) SampleUsage(ctx context.Context) {
 	}
 }
 
+// acquireSamplingLease reports whether this replica collects usage and pods. A crash costs at most two rounds.
+func (r *Reconciler) acquireSamplingLease(ctx context.Context) (bool, error) {
+	return r.Store.AcquireLease(ctx, "usage", r.Store.SampleInterval()*3/2)
+}
+
 // keepNodesOf disconnects and forgets the nodes that a round did not list.
 func (s *sampler) keepNodesOf(round time.Time) {
 	for key, n := range s.nodes {
@@ -65,7 +72,7 @@ func (s *sampler) keepNodesOf(round time.Time) {
 }
 
 func (s *sampler) sampleClusters(ctx context.Context, round time.Time, interval time.Duration) error {
-	if held, err := s.Store.AcquireLease(ctx, "usage", interval*3/2); !held {
+	if held, err := s.acquireSamplingLease(ctx); !held {
 		return err
 	}
 	clusters, err := s.Store.Clusters(ctx)
@@ -81,7 +88,9 @@ func (s *sampler) sampleClusters(ctx context.Context, round time.Time, interval 
 	var wg panics.WaitGroup
 	for i, c := range clusters {
 		if len(nodes[c.ID]) > 0 {
-			wg.Go(func() { errs[i] = s.save(ctx, c.ID, round, s.sampleNodes(ctx, &c, nodes[c.ID], interval*3/4)) })
+			wg.Go(func() { errs[i] = s.save(ctx, c.ID, round, s.sampleNodes(ctx, &c, nodes[c.ID], interval*2/3)) })
+			// All clusters at once would compete with the health checks for CPU, above all during the handshakes.
+			wait.Sleep(ctx, interval/4/time.Duration(len(nodes)))
 		}
 	}
 	wg.Wait()
@@ -121,7 +130,7 @@ func (s *sampler) sampleNodes(ctx context.Context, c *fleet.Cluster, nodes []*sa
 			defer func() { <-slots }()
 			sample, err := s.sampleNode(ctx, c, n)
 			if err != nil {
-				n.disconnect() // the next round connects with the current certificates
+				n.disconnect() // a connection to a node that lost power never fails by itself
 				s.Log.Debug("incomplete usage sample", "server", n.server.Name, "error", err)
 			}
 			mu.Lock()
@@ -134,8 +143,10 @@ func (s *sampler) sampleNodes(ctx context.Context, c *fleet.Cluster, nodes []*sa
 }
 
 func (s *sampler) sampleNode(ctx context.Context, c *fleet.Cluster, n *sampledNode) (sample usage.Sample, err error) {
-	if !n.server.MissingAt.IsZero() {
-		n.disconnect() // ConnectWith checks whether another server has its address now
+	// A connection must not outlive its CA. ConnectWith also checks whether a missing server's address was reused.
+	if !bytes.Equal(n.secrets, c.Secrets) || !n.server.MissingAt.IsZero() {
+		n.disconnect()
+		n.secrets = c.Secrets
 	}
 	if n.conn == nil {
 		if n.conn, err = s.Operations.ConnectWith(ctx, c, n.server); err != nil {

@@ -101,6 +101,17 @@ func TestSamplingFollowsANodeThroughAnOutage(t *testing.T) {
 		if boots, err := l.Store.NodeBoots(t.Context(), id); len(boots) != 2 {
 			t.Errorf("boots: %v, %v", boots, err)
 		}
+
+		c, err = l.Store.Cluster(t.Context(), c.ID)
+		must(t, err)
+		rotated := c
+		rotated.Secrets = []byte(string(c.Secrets) + "\n")
+		must(t, l.Store.SetClusterCAs(t.Context(), c, rotated))
+		dials = l.dials.Load()
+		sleepRounds(1)
+		if n := l.dials.Load() - dials; n != 2 {
+			t.Errorf("new secrets opened %d connections to two nodes", n)
+		}
 	})
 }
 
