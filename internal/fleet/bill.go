@@ -49,7 +49,7 @@ type Footprint map[string]struct {
 }
 
 // pricePattern allows only two decimals, so that "1,200" is refused instead of read as 1.20.
-var pricePattern = regexp.MustCompile(`^(\d{1,6}(?:[.,]\d{1,2})?)\pZ*(€|\$|[A-Z]{3})?$`)
+var pricePattern = regexp.MustCompile(`^([€$]?)\pZ*(\d{1,6}(?:[.,]\d{1,2})?)\pZ*(€|\$|[A-Z]{3})?$`)
 
 // NormalizePrice turns a price that a user has entered into the form "39.90 EUR". It returns "" for "" and "unknown".
 func NormalizePrice(text string) (string, error) {
@@ -58,10 +58,10 @@ func NormalizePrice(text string) (string, error) {
 		return "", nil
 	}
 	match := pricePattern.FindStringSubmatch(upper)
-	if match == nil || match[2] == "NET" {
+	if match == nil || match[3] == "NET" || match[1] != "" && match[3] != "" {
 		return "", Errorf(Invalid, "%q is not a monthly price", text).
 			WithHint(`enter a net amount such as 39.90 or "45 USD", without thousands separators, or "unknown"`)
 	}
-	currency := strings.NewReplacer("€", "EUR", "$", "USD").Replace(cmp.Or(match[2], "EUR"))
-	return formatAmount(parseAmount(strings.Replace(match[1], ",", ".", 1))) + " " + currency, nil
+	currency := strings.NewReplacer("€", "EUR", "$", "USD").Replace(cmp.Or(match[1], match[3], "EUR"))
+	return formatAmount(parseAmount(strings.Replace(match[2], ",", ".", 1))) + " " + currency, nil
 }

@@ -17,8 +17,9 @@ import (
 // billInterval is how often a Cloud project is read while the records do not change. That takes at least six calls.
 const billInterval = 15 * time.Minute
 
-// RefreshDueBills reads the Cloud projects whose bills are old or outdated. Replicas share the time of the last attempt.
-func (m *Manager) RefreshDueBills(ctx context.Context) error {
+// RefreshDueBills reads the Cloud projects whose bills are old, or outdated and older than minAge. Replicas share the
+// time of the last attempt, so they need no lease.
+func (m *Manager) RefreshDueBills(ctx context.Context, minAge time.Duration) error {
 	return m.refreshBills(ctx, func(accountID string, r costRecords) bool {
 		bill, footprint := r.bills[accountID], r.footprint(accountID)
 		interval := billInterval
@@ -27,7 +28,7 @@ func (m *Manager) RefreshDueBills(ctx context.Context) error {
 			for _, owned := range footprint {
 				servers += owned.Servers
 			}
-			interval = min(interval, time.Duration(1+servers/100)*time.Minute) // large projects take more calls
+			interval = min(interval, time.Duration(1+servers/100)*minAge) // large projects take more calls
 		}
 		return fleet.Elapsed(m.Now(), bill.TriedAt) >= interval
 	})

@@ -30,6 +30,15 @@ func newCostSheet() *costSheet {
 	return &costSheet{counts: map[costLine]int{}, unpriced: map[costLine]string{}}
 }
 
+func (s *costSheet) noteAccount(name string, readAt time.Time, problem string) {
+	if isOldest := s.readAt.IsZero() || readAt.Before(s.readAt); isOldest && !readAt.IsZero() {
+		s.readAt = readAt
+	}
+	if problem != "" {
+		s.problems = append(s.problems, name+" "+problem)
+	}
+}
+
 func (s *costSheet) cost() client.Cost {
 	cost, all := client.Cost{ReadAt: s.readAt, Problems: s.problems}, priceCounts{}
 	for _, line := range slices.SortedFunc(maps.Keys(s.counts), compareCostLines) {
@@ -63,7 +72,9 @@ func (s *costSheet) pools() map[string]client.CostSum {
 	}
 	delete(counts, "")
 	for pool := range counts {
-		sums[pool] = counts[pool].sum()
+		sum := counts[pool].sum()
+		sum.Incomplete = len(s.problems) > 0
+		sums[pool] = sum
 	}
 	return sums
 }

@@ -73,13 +73,34 @@ func (m *Manager) loadCosts(ctx context.Context) (client.Costs, error) {
 	if err != nil {
 		return client.Costs{}, err
 	}
+	lost, err := m.lostOrders(ctx)
+	if err != nil {
+		return client.Costs{}, err
+	}
 
 	l := newLedger(records)
-	l.addServers(orders, pools)
+	l.addServers(append(orders, lost...), pools)
 	for _, a := range records.accounts {
 		l.addAccount(a, m.Now())
 	}
 	return l.costs(), nil
+}
+
+// lostOrders stands in for the orders of unassigned servers that have the manager's label but no order, as after a restore.
+func (m *Manager) lostOrders(ctx context.Context) (orders []fleet.Order, err error) {
+	_, unknown, err := readUnknownServers(ctx, m.Store)
+	for _, u := range unknown {
+		servers, err := m.Store.Servers(ctx, store.ServerFilter{AccountID: u.AccountID, Unassigned: true, WithoutFacts: true})
+		if err != nil {
+			return nil, err
+		}
+		for _, s := range servers {
+			if slices.Contains(u.Names, s.Name) {
+				orders = append(orders, fleet.Order{ServerID: s.ID})
+			}
+		}
+	}
+	return orders, err
 }
 
 // ledger sorts servers and resources by their owners.
@@ -163,30 +184,28 @@ func serverLines(g store.PriceGroup, prices fleet.PriceList) []costLine {
 // addAccount adds the resources of an account, and notes the state of its data on each sheet that depends on it.
 func (l ledger) addAccount(a fleet.Account, now time.Time) {
 	bill, footprint := l.bills[a.ID], l.footprint(a.ID)
-	anyChanged := !maps.Equal(bill.Footprint, footprint)
-	changed := map[*costSheet]bool{}
+	owners := slices.Collect(maps.Keys(footprint))
 	for _, r := range bill.Resources {
 		l.sheet(r.Owner).counts[costLine{kind: provider.ResourceKind(r.Kind), product: r.Type, each: r.Each}] += r.Count
-		changed[l.sheet(r.Owner)] = footprint[r.Owner] != bill.Footprint[r.Owner]
-	}
-	for owner := range footprint {
-		changed[l.sheet(owner)] = footprint[owner] != bill.Footprint[owner]
-	}
-	for _, sheet := range []*costSheet{l.total, l.sheet(fleet.OwnerNone), l.sheet(fleet.OwnerOrphaned)} {
-		changed[sheet] = anyChanged
+		owners = append(owners, r.Owner)
 	}
 
-	for sheet, hasChanged := range changed {
-		if isOlder := sheet.readAt.IsZero() || bill.ReadAt.Before(sheet.readAt); isOlder && !bill.ReadAt.IsZero() {
-			sheet.readAt = bill.ReadAt
+	// Users of a cluster see only the accounts of its servers. They never see the cause, which may name other servers.
+	for _, c := range l.clusters {
+		name := "a Cloud project"
+		if footprint[c.ID].Servers > 0 {
+			name = "account " + a.Name
 		}
-		problem := billProblem(a, bill, hasChanged, now)
-		if cause := cmp.Or(a.Problem, bill.Problem); sheet == l.total && cause != "" { // it may name other clusters' servers
-			problem += ": " + cause
+		if slices.Contains(owners, c.ID) {
+			l.sheet(c.ID).noteAccount(name, bill.ReadAt, billProblem(a, bill, footprint[c.ID] != bill.Footprint[c.ID], now))
 		}
-		if problem != "" {
-			sheet.problems = append(sheet.problems, "account "+a.Name+" "+problem)
-		}
+	}
+	problem := billProblem(a, bill, !maps.Equal(bill.Footprint, footprint), now)
+	if cause := cmp.Or(a.Problem, bill.Problem); cause != "" {
+		problem += ": " + cause
+	}
+	for _, sheet := range []*costSheet{l.total, l.sheet(fleet.OwnerNone), l.sheet(fleet.OwnerOrphaned)} {
+		sheet.noteAccount("account "+a.Name, bill.ReadAt, problem)
 	}
 }
 

@@ -12,7 +12,7 @@ func TestServerPricesAreNormalizedOrRefused(t *testing.T) {
 	l := newFilesLab(t)
 	for text, want := range map[string]string{
 		"39": "39.00 EUR", "39.9": "39.90 EUR", " 39,90\u00a0€": "39.90 EUR", "45$": "45.00 USD", "7 chf": "7.00 CHF",
-		"0": "0.00 EUR", "": "", "unknown": "",
+		"€39.90": "39.90 EUR", "$45": "45.00 USD", "0": "0.00 EUR", "": "", "unknown": "",
 	} {
 		ok(l.SetServerPrice(t.Context(), "ada", "db-1", "1"))(t)
 		ok(l.SetServerPrice(t.Context(), "ada", "db-1", text))(t)
@@ -20,7 +20,7 @@ func TestServerPricesAreNormalizedOrRefused(t *testing.T) {
 			t.Errorf("%q is stored as %q, want %q", text, got, want)
 		}
 	}
-	for _, text := range []string{"-1", "1,200", "1.200,50", "1e3", "1000000", "39 net", "EUR"} {
+	for _, text := range []string{"-1", "1,200", "1.200,50", "1e3", "1000000", "39 net", "$5 EUR", "EUR"} {
 		if _, err := l.SetServerPrice(t.Context(), "ada", "db-1", text); fleet.KindOf(err) != fleet.Invalid {
 			t.Errorf("%q: got %v, want a refusal", text, err)
 		}

@@ -70,7 +70,7 @@ func TestCostCountsEachResourceOnceForItsOwner(t *testing.T) {
 		cloud.DeleteServer(db) // it leaves its address and volumes
 		time.Sleep(time.Minute)
 		l.must(l.Reconciler.Sync(ctx, "cloud"))
-		l.must(nil, l.Manager.RefreshDueBills(ctx))
+		l.must(nil, l.Manager.RefreshDueBills(ctx, time.Minute))
 		l.wantCosts("45.00 USD", "8.99 EUR", "11.71 EUR", "10.79 EUR", "31.49 EUR + 45.00 USD")
 
 		scope := rights.Scope{Limited: true, ClusterIDs: []string{l.costs().Clusters[1].Cluster.ID}}
@@ -90,16 +90,40 @@ func TestCostFollowsAScaleBeforeTheNextRefresh(t *testing.T) {
 		l.settle("1 of 1")
 		l.wantCosts("unknown", "unknown", "unknown", "unknown")
 
-		l.must(nil, l.Manager.RefreshDueBills(t.Context()))
+		l.must(nil, l.Manager.RefreshDueBills(t.Context(), time.Minute))
 		l.set(groupOf(3))
 		l.settle("3 of 3")
 		prod := l.costs().Clusters[0]
-		if prod.Pools["worker"].String() != "107.97 EUR" || !prod.Monthly.Incomplete || len(prod.Items) != 3 {
+		if prod.Pools["worker"].String() != "107.97 EUR (incomplete)" || !prod.Monthly.Incomplete || len(prod.Items) != 3 {
 			t.Errorf("after the scale: %+v", prod)
 		}
 		time.Sleep(time.Minute)
-		l.must(nil, l.Manager.RefreshDueBills(t.Context()))
+		l.must(nil, l.Manager.RefreshDueBills(t.Context(), time.Minute))
 		l.wantCosts("107.97 EUR + 1 unknown", "0.00", "0.00", "107.97 EUR + 1 unknown")
+	})
+}
+
+func TestCostOfAServerWithALostOrderIsOrphaned(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		ctx, l := t.Context(), newGroupLab(t)
+		manager := managetest.OK(l.Store.ManagerID(ctx))(t)
+		labels := map[string]string{provider.OrderLabel: "lost", provider.ManagerLabel: manager}
+		l.Sim.Cloud.SetLabels(l.addForeignServer("stray", ""), labels)
+		l.must(l.Manager.Leftovers(ctx, client.LeftoverFilter{}))
+		l.Manager.RefreshBills(ctx)
+		l.wantCosts("unknown", "0.00", "5.99 EUR", "5.99 EUR + 1 unknown")
+	})
+}
+
+func TestCostOfAClusterNamesOnlyTheAccountsOfItsServers(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		ctx, l := t.Context(), newGroupLab(t)
+		account := managetest.OK(l.Store.Account(ctx, "cloud"))(t)
+		resources := []fleet.BilledResource{{Owner: l.costs().Clusters[0].Cluster.ID, Count: 1}}
+		l.must(nil, l.Store.SaveBill(ctx, fleet.Bill{AccountID: account.ID, Resources: resources, Problem: "timeout"}))
+		if got := strings.Join(l.costs().Clusters[0].Problems, ""); got != "a Cloud project cannot be read (no data yet)" {
+			t.Errorf("got %q", got)
+		}
 	})
 }
 
@@ -116,7 +140,7 @@ func TestCostKeepsOldPricesAndReportsTheirAge(t *testing.T) {
 		l.Manager.RefreshBills(t.Context())
 		l.WrapDriver = func(d provider.Driver) provider.Driver { return unreadableBill{d.(provider.ResourceDriver)} }
 		time.Sleep(20 * time.Minute)
-		l.must(nil, l.Manager.RefreshDueBills(t.Context()))
+		l.must(nil, l.Manager.RefreshDueBills(t.Context(), time.Minute))
 		l.wantCosts("5.99 EUR + 1 unknown (incomplete)", "unknown", "unknown", "5.99 EUR + 1 unknown (incomplete)")
 		const want = "account cloud cannot be read (its data is 20 min old): maintenance"
 		if got := strings.Join(l.costs().Fleet.Problems, "; "); got != want {
@@ -126,7 +150,7 @@ func TestCostKeepsOldPricesAndReportsTheirAge(t *testing.T) {
 		l.WrapDriver = nil
 		l.Sim.Cloud.SetPrice("cx23", 600)
 		time.Sleep(time.Minute)
-		l.must(nil, l.Manager.RefreshDueBills(t.Context()))
+		l.must(nil, l.Manager.RefreshDueBills(t.Context(), time.Minute))
 		l.wantCosts("6.50 EUR + 1 unknown", "0.00", "0.00", "6.50 EUR + 1 unknown")
 	})
 }
@@ -142,7 +166,7 @@ func TestCostOfAnIdleProjectTakesFewCalls(t *testing.T) {
 		}
 		before := calls()
 		for range 59 {
-			l.must(nil, l.Manager.RefreshDueBills(t.Context()))
+			l.must(nil, l.Manager.RefreshDueBills(t.Context(), time.Minute))
 			l.costs()
 			time.Sleep(time.Minute)
 		}

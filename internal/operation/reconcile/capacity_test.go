@@ -28,7 +28,7 @@ func newCapacityLab(t *testing.T) capacityLab {
 	l := newLab(t)
 	c, err := l.Store.Cluster(t.Context(), l.installCluster(t).ID)
 	must(t, err)
-	must(t, l.app.Manager.RefreshDueBills(t.Context()))
+	l.app.Manager.RefreshBills(t.Context())
 	return capacityLab{l, t, c}
 }
 

@@ -77,9 +77,11 @@ func (r *Reconciler) Run(ctx context.Context) {
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "keep load balancers", r.KeepBalancers) })
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "start pending add-ons", r.Operations.StartDueAddons) })
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, r.Operations.AlertsDue, "tell people", r.Notify) })
-	wg.Go(func() { r.runLoop(ctx, max(r.Operations.Paced(30*time.Second), time.Second), nil, "list pods", r.ListPods) })
+	wg.Go(func() {
+		r.runLoop(ctx, max(r.Operations.Paced(30*time.Second), time.Second), nil, "list pods", r.ListPods)
+	})
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "summarize hours", r.RecordHours) })
-	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "refresh prices", r.Cloud.Manager.RefreshDueBills) })
+	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "refresh prices", r.refreshBills) })
 	wg.Go(func() { r.runLoop(ctx, time.Hour, nil, "compare servers and orders", r.CompareOrders) })
 	wg.Go(func() { r.runLoop(ctx, time.Hour, nil, "delete what is long over", r.Prune) })
 	r.runLoop(ctx, r.CheckInterval, nil, "look at nodes", r.ReconcileNodes)
@@ -93,6 +95,10 @@ func (r *Reconciler) Run(ctx context.Context) {
 // KeepGroups brings each group of workers towards its number.
 func (r *Reconciler) KeepGroups(ctx context.Context) error {
 	return r.Cloud.KeepGroups(ctx, r.CheckInterval)
+}
+
+func (r *Reconciler) refreshBills(ctx context.Context) error {
+	return r.Cloud.Manager.RefreshDueBills(ctx, r.Operations.Paced(time.Minute))
 }
 
 // runLoop calls f once per interval, or earlier when woken. It survives errors and panics.
