@@ -31,7 +31,11 @@ func (c *clusterModel) breakInlineManifest() {
 
 	c.cli("patch", "update", layer, name, patch("default"), "--modernise")
 	c.change(c.objectHas(name, "{.metadata.name}", "configmap", name), "cluster", "apply", c.name, "--yes", "--wait")
-	c.cli("cluster", "health", c.name)
+	for line := range strings.Lines(c.cli("cluster", "health", c.name)) {
+		if _, names, ok := strings.Cut(line, " order cancel "); ok { // an earlier step left an unfilled order
+			c.cli(append([]string{"order", "cancel"}, strings.Fields(names)...)...)
+		}
+	}
 	c.awaitCondition("healthy", "")
 }
 
