@@ -64,7 +64,7 @@ func (p *program) showClusterUsage(u client.ClusterUsage) error {
 			writeUsageRow(t, n.Server.Name, n.Usage)
 		}
 		if len(u.Nodes) > 0 {
-			writeUsageRow(t, "TOTAL", u.Usage)
+			writeUsageRow(t, "(total)", u.Usage)
 		}
 	})
 	if u.Unsampled > 0 && p.Output == "table" {
