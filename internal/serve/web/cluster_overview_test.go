@@ -126,9 +126,9 @@ func TestUsageAndCostPagesInEachRole(t *testing.T) {
 	b.Navigate("/clusters/prod")
 	b.WaitUntil("the checklist is one line", `document.getElementById("checklist").offsetHeight < 50`)
 	b.Click("#checklist summary")
-	b.WaitForText("There is no alert channel")
+	b.WaitForText("Add an alert channel")
 	must(t, l.app.Manager.SetPrecautionDismissed(t.Context(), "ada", c, fleet.PrecautionAlertChannel, true))
-	b.WaitUntil("the item is gone", `!document.getElementById("checklist").textContent.includes("no alert channel")`)
+	b.WaitUntil("the item is gone", `!document.getElementById("checklist").textContent.includes("alert channel")`)
 	b.WaitUntil("the checklist is still open", `document.getElementById("checklist-items").open`)
 
 	b.Emulate(webtest.Options{Phone: true})

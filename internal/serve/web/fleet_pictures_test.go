@@ -50,6 +50,14 @@ func TestPicturesOfAFleetWithUsage(t *testing.T) {
 				l.seedUsage(t, "prod", 5*size.down)
 				must(t, l.store.AddBackup(t.Context(), fleet.Backup{ID: fleet.NewID(), ClusterID: c.ID, At: time.Now().Add(-time.Hour)}))
 			}
+			if name == "cluster" { // makes room for all nodes
+				for _, p := range []fleet.Precaution{
+					fleet.PrecautionBackup, fleet.PrecautionAlertChannel, fleet.PrecautionRestoreTest, fleet.PrecautionDataCentres,
+					fleet.PrecautionSecondPlace,
+				} {
+					must(t, l.app.Manager.SetPrecautionDismissed(t.Context(), "admin", c, p, true))
+				}
+			}
 
 			b := l.openTab(t, webtest.Options{}, "/")
 			for suffix, path := range map[string]string{"-": "/clusters/prod", "-home-": "/"} {
