@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/manage"
 )
 
 func TestCostPagesShowAnEnteredPrice(t *testing.T) {
@@ -23,4 +24,14 @@ func TestCostPagesShowAnEnteredPrice(t *testing.T) {
 	l.submitServerAction(t, "rack-7", "price", oneValue("monthlyPrice", "39,90 €"), http.StatusOK).
 		assertText(t, "Cost of prod", "Monthly cost: 39.90 EUR")
 	l.get(t, "/cost", http.StatusOK).assertText(t, "prod", "Monthly cost: 39.90 EUR")
+}
+
+// BenchmarkCostsAfterAChange measures what a page with costs takes longer when the cache is outdated.
+func BenchmarkCostsAfterAChange(b *testing.B) {
+	l, _ := newBenchLab(b)
+	for b.Loop() {
+		uncached := manage.Manager{Layers: l.app.Manager.Layers, Now: l.app.Manager.Now}
+		_, err := uncached.Costs(b.Context())
+		must(b, err)
+	}
 }
