@@ -85,7 +85,7 @@ func TestAKeptServerIsShownAsStillBilled(t *testing.T) {
 	done := workflow.Change{State: fleet.Succeeded, Finished: new(time.Now()), Release: true}
 	l.updateOperation(t, path.Base(run.path), done)
 
-	must(t, l.nodes.Manager.RefreshDueBills(t.Context()))
+	l.nodes.Manager.RefreshBills(t.Context())
 	run = l.get(t, run.path, http.StatusOK)
 	run.assertText(t, "worker-1 is still billed", "EUR per month")
 	l.get(t, run.linkWithText(t, "Delete server…"), http.StatusOK).assertText(t, "Delete server worker-1")
