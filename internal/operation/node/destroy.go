@@ -77,7 +77,7 @@ func stepsIf(needed func(destroyPlan) bool, steps []workflow.Step) []workflow.St
 		steps[i].Do = func(ctx context.Context, run *workflow.Run) error {
 			p, err := destroyPlanKey.Get(run)
 			if err != nil || !needed(p) {
-				return err
+				return run.NotNeeded(err)
 			}
 			return step.Do(ctx, run)
 		}
