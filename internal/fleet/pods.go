@@ -27,6 +27,8 @@ type NodePods struct {
 	Omitted  int   // the number of pods beyond the limit
 	Requests NodeRequests
 	ListedAt time.Time // zero if the pods are unknown
+
+	NodeCreatedAt time.Time
 }
 
 // PodList is the result of listing the pods of a cluster.

@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -14,6 +15,7 @@ type NodeKey struct {
 	Text      string               // for "address" and "version"
 	Number    *float64             // for "pods", and the used share for "cpu", "memory" and "disk"
 	Installed *fleet.InstallRecord // for "age"
+	CreatedAt time.Time            // for "age": see NodeCreationTimes
 	State     fleet.State          // for any other column
 }
 
@@ -33,6 +35,7 @@ func (s *Store) NodeKeys(ctx context.Context, clusterID, by string) ([]NodeKey, 
 	}
 
 	all, err := selectAll(ctx, s.reader, func(n *NodeKey) columns {
+		key := columns{{"id", &n.ID}, {`COALESCE(NULLIF(hostname, ''), name)`, &n.Hostname}, {"role", &n.Role}}
 		value := column{"state", &n.State}
 		switch {
 		case measure != "":
@@ -43,8 +46,10 @@ func (s *Store) NodeKeys(ctx context.Context, clusterID, by string) ([]NodeKey, 
 			value = column{`TRIM(talos_version || ' ' || kubernetes_version)`, &n.Text}
 		case by == "age":
 			value = column{"installed", jsonAdapter{&n.Installed}}
+			const created = `COALESCE((SELECT node_created_at FROM node_pods p WHERE server_id = id AND p.cluster_id = $1), 0)`
+			key = append(key, column{created, timeAdapter{&n.CreatedAt}})
 		}
-		return columns{{"id", &n.ID}, {`COALESCE(NULLIF(hostname, ''), name)`, &n.Hostname}, {"role", &n.Role}, value}
+		return append(key, value)
 	}, from+` WHERE servers.cluster_id = $1`, args...)
 	return all, s.wrapError("list the nodes of cluster "+clusterID, err)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"math"
+	"time"
 
 	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -28,7 +29,9 @@ func podSummaryColumns(n *nodePodsRow) columns {
 }
 
 func nodePodsColumns(n *nodePodsRow) columns {
-	return append(podSummaryColumns(n), columns{{"omitted", &n.Omitted}, {"pods", jsonAdapter{&n.Pods}}}...)
+	return append(podSummaryColumns(n), columns{
+		{"node_created_at", timeAdapter{&n.NodeCreatedAt}}, {"omitted", &n.Omitted}, {"pods", jsonAdapter{&n.Pods}},
+	}...)
 }
 
 // currentNodePods selects the rows that have not expired at the time $1.
@@ -93,6 +96,18 @@ func (s *Store) NodeRequests(ctx context.Context, clusterID string) (map[string]
 		all[n.serverID] = n.Requests
 	}
 	return all, s.wrapError("read the requests of pods", err)
+}
+
+// NodeCreationTimes returns when Kubernetes created the nodes of these servers, as far as a pod list has shown it.
+func (s *Store) NodeCreationTimes(ctx context.Context, clusterID string, ids []string) (map[string]time.Time, error) {
+	rows, err := selectAll(ctx, s.reader, func(n *nodePodsRow) columns {
+		return columns{{"server_id", &n.serverID}, {"node_created_at", timeAdapter{&n.NodeCreatedAt}}}
+	}, `node_pods WHERE server_id IN (SELECT key FROM json_each($2)) AND cluster_id = $1`, clusterID, jsonSet(ids))
+	all := map[string]time.Time{}
+	for _, n := range rows {
+		all[n.serverID] = n.NodeCreatedAt
+	}
+	return all, s.wrapError("read the ages of nodes", err)
 }
 
 // PodLists returns the current pod lists by cluster ID, without their nodes.

@@ -22,6 +22,8 @@ var Apply = Verb{
 	RetryHelp: "Compares the configs again and runs the remaining steps.",
 	Duration:  4 * time.Minute,
 	Page: Page{
+		ChartMark: "Config apply",
+
 		Several: true, Label: "Apply machine config", Heading: "Apply machine config to %s", Keywords: "configure config patch drift the settings",
 		Button:  "Apply machine config to %s",
 		Summary: "Applies the saved machine config. The node is drained and rebooted only if a change requires it.",

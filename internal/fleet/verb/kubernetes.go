@@ -23,6 +23,8 @@ var Kubernetes = Verb{
 	RetryHelp:     "Skips components that are already upgraded. It is refused if the cluster's target version has changed.",
 	Duration:      2 * time.Minute,
 	Page: Page{
+		ChartMark: "Kubernetes upgrade",
+
 		Common: true, Keywords: "update k8s kubelet version",
 		Summary: "The cluster keeps running. You cannot downgrade to an older minor version.",
 	},

@@ -24,7 +24,7 @@ var LoadBalance = Verb{
 	RetryHelp: "Continues with the same load balancer.",
 	Duration:  3 * time.Minute,
 	Page: Page{
-		Heading: "Add an API load balancer to %s", Keywords: "high availability ha lb",
+		Heading: "Add an API load balancer to %s", Keywords: "high availability ha lb", AddsBalancer: true,
 		Summary: "Creates a Hetzner load balancer for the control planes, and makes it the cluster's endpoint.",
 	},
 }

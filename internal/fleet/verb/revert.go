@@ -8,6 +8,8 @@ var Revert = Verb{
 	Does:    []string{"Restores the machine config that the node ran before try mode. The saved config is unchanged."},
 	Loses:   "nothing.",
 	Page: Page{
+		ChartMark: "Config revert",
+
 		Keywords: "take back undo", Summary: "Restores the config that the node ran before try mode. The saved config is unchanged.",
 	},
 }

@@ -22,6 +22,8 @@ var Rollback = Verb{
 	RetryHelp: "Waits for the node if it already runs the previous version. Otherwise starts over.",
 	Duration:  4 * time.Minute,
 	Page: Page{
+		ChartMark: "Talos rollback",
+
 		Keywords: "downgrade undo previous version",
 		Summary:  "Drains the node and reboots it into its previous Talos version. If a new version is pending a reboot, discards that instead. No data on its disks is lost.",
 	},

@@ -27,6 +27,8 @@ var Upgrade = Verb{
 	RetryHelp: "Waits for the node if it already runs the new version. Otherwise starts over.",
 	Duration:  6 * time.Minute,
 	Page: Page{
+		ChartMark: "Talos upgrade",
+
 		Common: true, Keywords: "update version os",
 		Summary: "Drains the node and reboots it into the new version. No data is lost.",
 	},

@@ -99,6 +99,8 @@ type Page struct {
 	WorksWhenOff bool   // offered for a server that is switched off
 	Several      bool   // also has a page for several servers, at /NAME
 	RemovalMode  string // set if the operation is a choice on the page "Remove node", and has no page of its own
+	ChartMark    string // marks the operation, or its children, in a node's usage charts
+	AddsBalancer bool   // not offered once a load balancer is the endpoint
 }
 
 // The removal modes say what happens to a removed node's server.

@@ -16,6 +16,7 @@ import (
 
 const (
 	maxPodsPerNode = 200
+	maxFailingPods = 50 // of those; their reasons would make a page too large
 	maxPendingPods = 10_000
 )
 
@@ -81,11 +82,11 @@ func eachPage[L metav1.ListInterface](
 }
 
 func (n *loadedNode) add(p *corev1.Pod) {
-	pod, shown := summarizePod(p), &n.others
+	pod, shown, limit := summarizePod(p), &n.others, maxPodsPerNode
 	if pod.Failing {
-		shown = &n.failing
+		shown, limit = &n.failing, maxFailingPods
 	}
-	if len(*shown) < maxPodsPerNode {
+	if len(*shown) < limit {
 		*shown = append(*shown, pod)
 	}
 	n.podCount++
@@ -125,7 +126,10 @@ func (l *PodList) NodePods(name string) (fleet.NodePods, bool) {
 	if n == nil {
 		return fleet.NodePods{}, false
 	}
-	pods, r := slices.Concat(n.failing, n.others)[:min(n.podCount, maxPodsPerNode)], n.requested
+	pods, r := slices.Concat(n.failing, n.others), n.requested
+	pods = pods[:min(len(pods), maxPodsPerNode)]
 	requests := fleet.NodeRequests{CPU: r.milliCPU / 1000, Memory: r.memory, Disk: r.disk, Pods: int(r.pods)}
-	return fleet.NodePods{Pods: pods, Omitted: n.podCount - len(pods), Requests: requests}, true
+	return fleet.NodePods{
+		Pods: pods, Omitted: n.podCount - len(pods), Requests: requests, NodeCreatedAt: n.node.CreationTimestamp.UTC(),
+	}, true
 }

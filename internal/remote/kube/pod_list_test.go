@@ -73,6 +73,13 @@ func TestAFailingPodOnTheLastPageComesFirst(t *testing.T) {
 	if len(got.Pods) != 200 || got.Omitted != 303 || got.Requests.Pods != 502 || got.Pods[0].Name != "z" {
 		t.Errorf("%d pods from %v, %d omitted, %+v", len(got.Pods), got.Pods[0], got.Omitted, got.Requests)
 	}
+
+	for i := range 60 {
+		l.createPod("full", fmt.Sprint("b", i), spec, "phase: Failed")
+	}
+	if got = l.nodePods("full"); !got.Pods[49].Failing || got.Pods[50].Failing || got.NodeCreatedAt.IsZero() {
+		t.Errorf("want 50 failing pods and the node's age, got %v and %v", got.Pods[49:51], got.NodeCreatedAt)
+	}
 }
 
 func TestPodsHaveTheStatusOfKubectlAndNoMessageOfAContainer(t *testing.T) {

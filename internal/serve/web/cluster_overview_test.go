@@ -135,3 +135,18 @@ func TestUsageAndCostPagesInEachRole(t *testing.T) {
 	b.WaitUntil("a row has three lines", `document.querySelector(".nodes tbody tr").offsetHeight < 90`)
 	b.AssertNoErrors()
 }
+
+func TestAnImportedNodeHasItsAgeFromKubernetes(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	robot, _ := l.addAccounts(t)
+	c, nodes := l.addRunningCluster(t, robot, "prod", 1, 2)
+	old := fleet.NodePods{NodeCreatedAt: time.Now().Add(-77 * 24 * time.Hour)}
+	list := fleet.PodList{ClusterID: c.ID, Nodes: map[string]fleet.NodePods{nodes[2].ID: old}}
+	must(t, l.store.SavePodList(t.Context(), list))
+
+	p := l.loginAs(t, "rita", l.binding(t, reader, "prod")).get(t, "/clusters/prod?sort=age", http.StatusOK)
+	if p.assertText(t, "77 d"); !strings.HasPrefix(p.nodeNames(), "w-3 ") {
+		t.Errorf("got the order %s", p.nodeNames())
+	}
+}

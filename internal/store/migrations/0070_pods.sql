@@ -12,6 +12,7 @@ CREATE TABLE node_pods (
     cluster_id TEXT NOT NULL REFERENCES clusters (id) ON DELETE CASCADE,
     digest     TEXT NOT NULL,
     requests   TEXT NOT NULL,
+    node_created_at BIGINT NOT NULL,
     omitted    BIGINT NOT NULL,
     pods       TEXT NOT NULL
 );

@@ -87,7 +87,7 @@ func sortNodes(nodes []store.NodeKey, q overviewQuery, f frame, pools page.Names
 		case "pool":
 			n.Text = pools[n.ID]
 		case "age":
-			if at := f.installedAt(n.Installed); !at.IsZero() {
+			if at := cmp.Or(n.CreatedAt, f.installedAt(n.Installed)); !at.IsZero() {
 				n.Number = new(-float64(at.Unix()))
 			}
 		}

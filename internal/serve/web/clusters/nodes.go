@@ -29,7 +29,7 @@ type nodeLine struct {
 	records.ServerRow
 	Pool              string
 	Talos, Kubernetes string
-	InstalledAt       time.Time
+	JoinedAt          time.Time
 	Usage             client.Usage
 	LeadsEtcd         bool
 	Actions           []page.Action
@@ -63,6 +63,10 @@ func (s *Site) loadNodeLines(ctx context.Context, f frame, ids []string, pools p
 		return nil, err
 	}
 
+	created, err := s.Store.NodeCreationTimes(ctx, f.Cluster.ID, ids)
+	if err != nil {
+		return nil, err
+	}
 	health := f.Cluster.Health
 	lines := make([]nodeLine, len(servers))
 	for i, row := range records.ServerRows(servers, nil, f.status) {
@@ -72,8 +76,9 @@ func (s *Site) loadNodeLines(ctx context.Context, f frame, ids []string, pools p
 		}
 		lines[i] = nodeLine{
 			ServerRow: row, Pool: pools[v.ID], Talos: v.TalosVersion, Kubernetes: v.KubernetesVersion, Usage: usages[v.ID],
-			InstalledAt: f.installedAt(&v.Installed), LeadsEtcd: health.Etcd.OK && health.Leader() == v.Hostname(),
-			Actions: slices.DeleteFunc(page.Actions(ctx, subject), func(a page.Action) bool { return !a.Common }),
+			JoinedAt:  cmp.Or(created[v.ID], f.installedAt(&v.Installed)),
+			LeadsEtcd: health.Etcd.OK && health.Leader() == v.Hostname(),
+			Actions:   slices.DeleteFunc(page.Actions(ctx, subject), func(a page.Action) bool { return !a.Common }),
 		}
 	}
 	return lines, nil

@@ -141,7 +141,7 @@ func clusterOffers(subject Subject) (all []offer) {
 		if v.Kind == verb.DestroyCluster.Kind {
 			applies = runs || subject.HasOrder
 		}
-		if v.Kind == verb.LoadBalance.Kind {
+		if v.Page.AddsBalancer {
 			applies = runs && c.Endpoint != c.Cloud.Balancer.Endpoint
 		}
 		all = append(all, offer{verbAction(v, c.ID, c.Name), applies})

@@ -60,7 +60,7 @@ func (h UsageHistory) Address(address string) string {
 func (h UsageHistory) Part() Part { return NewPart("usage", h, UsageCharts) }
 
 // minChartSamples is the length of the shortest time axis.
-const minChartSamples = 10
+const minChartSamples = 3
 
 // charts returns nothing if the range has no sample. The axis starts at the first sample or mark, so that a short
 // history fills it.
@@ -81,7 +81,7 @@ func (h UsageHistory) charts() []chart {
 		now := r.of(h.Current)
 		c := chart{title: r.Name, format: r.format, axis: axis, current: r.describe(now)}
 		c.area.name, c.dashed.name, c.limit.name = "Used", "Requested", "Capacity"
-		c.dashed.now = now.Requested
+		c.area.now, c.dashed.now = now.Used, now.Requested
 		for _, u := range samples {
 			c.add(r.of(u).Used, r.of(u).Requested, r.of(u).Capacity)
 		}

@@ -35,7 +35,7 @@ func TestUsageIsDrawnAsSampled(t *testing.T) {
 		{"a gap is empty, and a lone sample has a width", UsageCharts(gaps), `d="M0 100V75H1V25H2V100M59 100V50H60V100"`},
 		{"lines have gaps too", UsageCharts(gaps), `class="dashed" d="M0 50H2M59 50H60"`},
 		{"the average ignores gaps", UsageCharts(gaps), "CPU, now 50 % of 4 cores. Used: average 2 cores, peak 3 cores."},
-		{"a short history has a short axis", UsageCharts(hourOfCPU(map[int]float64{59: 1})), `viewBox="0 0 10 100"`},
+		{"a short history has a short axis", UsageCharts(hourOfCPU(map[int]float64{59: 1})), `viewBox="0 0 3 100"`},
 		{"the axis includes the oldest mark", UsageCharts(marked), `class="event" x="75.00%"`},
 		{"an old sample is not current", UsageCharts(hourOfCPU(map[int]float64{3: 1})), "CPU, now unknown."},
 		{"no samples", UsageCharts(hourOfCPU(nil)), "No samples"},

@@ -1,10 +1,12 @@
 package servers
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
@@ -13,14 +15,6 @@ import (
 
 // maxChartMarks keeps the charts of a node in a reboot loop readable.
 const maxChartMarks = 20
-
-// markKinds names the operations that charts mark. Reboots come from samples, which also show those without an operation.
-var markKinds = map[string]string{
-	verb.Upgrade.Kind:  "Talos upgrade",
-	verb.Rollback.Kind: "Talos rollback",
-	verb.Apply.Kind:    "Config apply",
-	verb.Revert.Kind:   "Config revert",
-}
 
 func (s *Site) loadUsage(ctx context.Context, d *overviewData) error {
 	h, id := &d.Usage, d.Server.ID
@@ -42,23 +36,22 @@ func (s *Site) loadUsage(ctx context.Context, d *overviewData) error {
 	return err
 }
 
-// loadMarks returns the node's latest reboots, upgrades and config changes.
+// loadMarks returns the node's latest reboots, upgrades and config changes. Reboots come from samples, so they need no
+// operation.
 func (s *Site) loadMarks(ctx context.Context, v fleet.Server, since time.Time) (marks []page.ChartMark, err error) {
 	ops, err := s.Store.Operations(ctx, store.OperationFilter{ServerID: v.ID, FinishedSince: since})
 	if err != nil {
 		return nil, err
 	}
-	upgrades, err := s.Store.Operations(ctx, store.OperationFilter{ClusterID: v.Assignment.ClusterID, Kind: verb.Kubernetes.Kind})
+	parents, err := s.Store.OperationsByID(ctx, lists.Map(ops, func(op fleet.Operation) string { return op.ParentID }))
 	if err != nil {
 		return nil, err
 	}
+	parentsByID := lists.KeyBy(parents, func(op fleet.Operation) string { return op.ID })
 	for _, op := range ops {
-		kind, isMarked := markKinds[op.Kind]
-		if !isMarked {
+		kind := cmp.Or(verb.ByKind(parentsByID[op.ParentID].Kind).Page.ChartMark, verb.ByKind(op.Kind).Page.ChartMark)
+		if kind == "" {
 			continue
-		}
-		if slices.ContainsFunc(upgrades, func(u fleet.Operation) bool { return u.ID == op.ParentID }) {
-			kind = "Kubernetes upgrade"
 		}
 		if op.State != fleet.Succeeded { // it may still have changed the node
 			kind += " (" + string(op.State) + ")"
