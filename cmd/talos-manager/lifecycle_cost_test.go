@@ -5,8 +5,8 @@ import (
 	"strconv"
 )
 
-// checkCost compares the manager's costs with a sum from Hetzner's own client. The cluster must own all volumes and load
-// balancers of the project.
+// checkCost compares the manager's costs with a sum from Hetzner's own client. The cluster must run the example
+// application, and own all volumes of the project.
 func (c *clusterModel) checkCost() {
 	ctx, api := c.t.Context(), c.hcloud()
 	prices, _, err := api.Pricing.Get(ctx)
@@ -53,7 +53,8 @@ func (c *clusterModel) checkCost() {
 	for _, item := range costs.Of(c.record().ID).Items {
 		counts[item.Kind] += item.Count
 	}
-	if counts["server"] != c.size || counts["load-balancer"] != len(balancers) || counts["volume"] != len(volumes) {
-		c.t.Fatalf("%s pays for %v, want %d load balancers and %d volumes", c.name, counts, len(balancers), len(volumes))
+	const ownBalancers = 2 // for the API and the Service; the project also has an unused one
+	if counts["server"] != c.size || counts["load-balancer"] != ownBalancers || counts["volume"] != len(volumes) {
+		c.t.Fatalf("%s pays for %v, want %d load balancers and %d volumes", c.name, counts, ownBalancers, len(volumes))
 	}
 }
