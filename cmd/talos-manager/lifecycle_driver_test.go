@@ -98,6 +98,9 @@ func (l *lifecycle) step(name string, run func()) {
 	l.killAfter = 0
 	l.sim.Cloud.ClearFaults()
 	l.checkInvariants()
+	for _, c := range l.clusters {
+		c.awaitUsage(began)
+	}
 	l.t.Logf("%s (%.0f s)", name, time.Since(began).Seconds())
 }
 

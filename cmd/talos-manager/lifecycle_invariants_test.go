@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/hetznercloud/hcloud-go/v2/hcloud"
 
@@ -67,7 +66,6 @@ func (l *lifecycle) useConsent(h harm, server string) {
 
 // checkInvariants ends a step. change has already checked that success was true, and settle that operations end.
 func (l *lifecycle) checkInvariants() {
-	began := time.Now()
 	l.revokeConsent()
 	for _, c := range l.clusters {
 		l.await(c.verifyReady)
@@ -79,9 +77,6 @@ func (l *lifecycle) checkInvariants() {
 	l.checkNoGeneratedPatches()
 	l.checkTokenIsSecret()
 	l.cli("plan", "-f", "export", "--exit-code")
-	for _, c := range l.clusters {
-		c.awaitUsage(began)
-	}
 }
 
 func (l *lifecycle) checkNoPanic() {

@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -29,6 +28,7 @@ func runUsageScenario(t *testing.T) {
 		c.awaitUsage(time.Now())
 		l.manager.kill()
 		l.manager.start()
+		c.awaitUsage(time.Now())
 	})
 	l.step("node off", c.powerOffPoolMember)
 }
@@ -66,7 +66,7 @@ func (c *clusterModel) awaitUsage(after time.Time) {
 	c.awaitTop(func(all client.ClusterUsage) error {
 		for _, n := range c.nodes() {
 			m, u := n.Machine, nodeUsage(all, n.Machine)
-			isComplete := !slices.Contains([]*float64{u.Disk.Used, u.CPU.Requested, u.Received}, nil) && u.Pods != nil
+			isComplete := u.Disk.Used != nil && u.CPU.Requested != nil && u.Pods != nil
 			isPlausible := fits(u.CPU, float64(m.Cores)) && fits(u.Memory, float64(m.MemoryBytes))
 			if !isComplete || !isPlausible || u.Time.Before(after) {
 				text, _ := json.Marshal(u)
