@@ -218,7 +218,12 @@ func checkWorkerIsDeleted(l cloudLab, name string) {
 	l.wantQuestion(verb.Destroy, name, "Delete server "+name+" at Hetzner?", "volume data (100 GB)", "floating IP shop", "primary IP", "snapshot friday", "9.36 EUR net")
 
 	l.Sim.Cloud.Inject(hetzner.Fault{Method: http.MethodDelete, Path: "/servers/*", Status: http.StatusGatewayTimeout, Applied: true})
-	l.WantLog(t, l.destroy(name, agreed), "volume data (100 GB) remains and costs 5.72 EUR net")
+	op := l.destroy(name, agreed)
+	l.WantLog(t, op, "volume data (100 GB) remains and costs 5.72 EUR net")
+	skipsWipe := func(s fleet.OperationStep) bool { return s.NotNeeded && strings.Contains(s.Name, "wipe") }
+	if !slices.ContainsFunc(op.Steps, skipsWipe) {
+		t.Errorf("a deleted worker is not wiped, but its steps are %+v", op.Steps)
+	}
 	operationtest.Eventually(t, "the volume to be left over", func() error {
 		if all := l.leftovers(); !slices.Contains(all, "volume data 5.72") || !slices.Contains(all, "snapshot friday 0.14") {
 			return errors.New(strings.Join(all, ", "))
