@@ -71,6 +71,11 @@ func TestTheNodeTableSortsAllNodesByEachColumn(t *testing.T) {
 	if stream := attr(p.byID("stream"), "data-live"); !strings.Contains(stream, "sort=-cpu&range=24h") {
 		t.Errorf("the stream %s loses the order or the range", stream)
 	}
+
+	must(t, l.store.SaveUsage(ctx, c.ID, time.Now(), map[string]usage.Sample{nodes[1].ID: {Usage: client.Usage{CPU: high}}}))
+	if got := l.get(t, "/clusters/prod?sort=-cpu", http.StatusOK).nodeNames(); !strings.HasPrefix(got, "w-2 w-30 ") {
+		t.Errorf("after a new sample, the rows are %s", got)
+	}
 }
 
 func TestUsageAndCostPagesInEachRole(t *testing.T) {

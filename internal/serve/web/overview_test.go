@@ -98,7 +98,8 @@ func TestTheFirstPageShowsALineForEachCluster(t *testing.T) {
 	l.addRunningCluster(t, robot, "edge", 1, 2)
 	large, nodes := l.addRunningCluster(t, robot, "prod", 3, 10)
 	p := l.get(t, "/", http.StatusOK)
-	p.assertText(t, "All clusters are healthy", "2 clusters, 16 servers.", "edge Healthy for", "13 Ready API reachable, etcd 3 of 3 Talos v1.14.1")
+	p.assertText(t, "All clusters are healthy", "2 clusters, 16 servers.", "edge Healthy for", "13 Ready API reachable, etcd 3 of 3")
+	p.assertText(t, "unknown unknown unknown unknown Talos v1.14.1") // usage and cost
 	var squares []string
 	for _, a := range p.byTag("a") {
 		if strings.HasPrefix(attr(a, "class"), "square") {
@@ -129,7 +130,7 @@ func TestALargeFleetShowsHealthyClustersByNameAndFoldsCauses(t *testing.T) {
 		}
 	}
 	p := l.get(t, "/", http.StatusOK)
-	p.assertText(t, "7 of 13 clusters need attention", "Healthy c7 c8 c9 c10 c11 c12")
+	p.assertText(t, "7 of 13 clusters need attention", "Healthy c7 Monthly cost unknown c8", "c12")
 	if lines := len(p.byClass("vital")); lines != 7 {
 		t.Errorf("%d clusters have a line, want 7", lines)
 	}

@@ -3,6 +3,7 @@ package clusters
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -38,7 +39,9 @@ func (s *Site) loadCloudData(ctx context.Context, f frame, cost client.ClusterCo
 		}
 	}
 	var err error
-	d.Groups, err = s.loadGroupRows(ctx, c)
+	d.Groups, err = s.pools.GetKeyed(ctx, s.Store, c.ID, time.Minute, func(ctx context.Context) ([]groupRow, error) {
+		return s.loadGroupRows(ctx, c)
+	})
 	return d, err
 }
 

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/a-h/templ"
 
@@ -61,7 +62,10 @@ func (s *Site) loadFrame(r *http.Request) (f frame, err error) {
 		s.Reconciler.RequestCheckup(f.Cluster.ID)
 	}
 
-	if f.nodes, err = s.Store.NodeGroups(ctx, f.Cluster.ID, page.MaxSquares); err != nil {
+	loadGroups := func(ctx context.Context) ([]store.NodeGroup, error) {
+		return s.Store.NodeGroups(ctx, f.Cluster.ID, page.MaxSquares)
+	}
+	if f.nodes, err = s.nodeGroups.GetKeyed(ctx, s.Store, f.Cluster.ID, time.Minute, loadGroups); err != nil {
 		return f, err
 	}
 	if f.status, err = s.LoadStanding(ctx); err != nil {

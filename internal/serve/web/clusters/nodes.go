@@ -36,8 +36,13 @@ type nodeLine struct {
 }
 
 // loadNodeList sorts all nodes, and reads those of one page. pools has the pool names by server ID.
-func (s *Site) loadNodeList(ctx context.Context, f frame, q overviewQuery, pools page.Names) (nodeList, error) {
-	keys, err := s.Store.NodeKeys(ctx, f.Cluster.ID, q.column())
+func (s *Site) loadNodeList(
+	ctx context.Context, f frame, q overviewQuery, pools page.Names, sampledAt time.Time,
+) (nodeList, error) {
+	version := f.Cluster.ID + q.column() + sampledAt.String() // samples do not count as changes
+	keys, err := s.nodeKeys.GetKeyed(ctx, s.Store, version, time.Minute, func(ctx context.Context) ([]store.NodeKey, error) {
+		return s.Store.NodeKeys(ctx, f.Cluster.ID, q.column())
+	})
 	if err != nil {
 		return nodeList{}, err
 	}

@@ -37,7 +37,7 @@ func (s *Site) LoadOverviewPage(r *http.Request) (page.View, error) {
 	if err != nil {
 		return page.View{}, err
 	}
-	nodes, err := s.loadNodeList(ctx, f, q, cloud.poolsByServer())
+	nodes, err := s.loadNodeList(ctx, f, q, cloud.poolsByServer(), charts.Current.Time)
 	if err != nil {
 		return page.View{}, err
 	}

@@ -18,6 +18,7 @@ type Cache[T any] struct {
 
 type cacheEntry[T any] struct {
 	mu          sync.Mutex
+	key         string
 	list        []T
 	loadedAt    time.Time
 	changeCount uint64 // of the store, before list was loaded
@@ -25,17 +26,24 @@ type cacheEntry[T any] struct {
 
 // Get returns a copy of the list. It calls load first if a record has changed, or if the list is older than maxAge.
 func (c *Cache[T]) Get(ctx context.Context, s *store.Store, maxAge time.Duration, load func(context.Context) ([]T, error)) ([]T, error) {
+	return c.GetKeyed(ctx, s, "", maxAge, load)
+}
+
+// GetKeyed is like Get for a list that depends on key. It keeps only the list of the latest key.
+func (c *Cache[T]) GetKeyed(
+	ctx context.Context, s *store.Store, key string, maxAge time.Duration, load func(context.Context) ([]T, error),
+) ([]T, error) {
 	wanted := s.ChangeCount() // read before waiting for the lock: any load that starts later is new enough
 	e := c.entries.Of(ctx)
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.changeCount < wanted || time.Since(e.loadedAt) >= maxAge {
+	if e.key != key || e.changeCount < wanted || time.Since(e.loadedAt) >= maxAge {
 		startedAt, changeCount := time.Now(), s.ChangeCount()
 		list, err := load(ctx)
 		if err != nil {
 			return nil, err
 		}
-		e.list, e.loadedAt, e.changeCount = list, startedAt, changeCount
+		e.key, e.list, e.loadedAt, e.changeCount = key, list, startedAt, changeCount
 	}
 	return slices.Clone(e.list), nil
 }
