@@ -88,19 +88,3 @@ func (l *Load) swing(uptime float64) (deviation, integral float64) {
 	}
 	return deviation, integral
 }
-
-// DiskGrowth is data that accumulates on Talos' data partition.
-type DiskGrowth struct {
-	Since         time.Time
-	PercentPerDay float64 // of the partition, per wall-clock day
-}
-
-// Bytes returns how much has accumulated on a partition of the given size.
-func (g DiskGrowth) Bytes(size uint64) uint64 {
-	return uint64(float64(size) * g.PercentPerDay / 100 * time.Since(g.Since).Hours() / 24)
-}
-
-// FillDisk makes the data partition fill up from now on, also across reboots. It deletes the data of earlier calls.
-func (m *Machine) FillDisk(percentPerDay float64) {
-	m.SetFaults(func(f *Faults) { f.DiskGrowth = DiskGrowth{time.Now(), percentPerDay} })
-}

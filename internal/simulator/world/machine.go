@@ -76,7 +76,6 @@ type Faults struct {
 	EtcdJoinCrashes        int           // number of stops during an etcd join, after which etcd starts its own cluster
 	EtcdStaysLearner       int           // number of etcd joins that are never promoted to voter
 	DiskUsedPercent        int           // usage of Talos' data partition; 0: a few percent
-	DiskGrowth             DiskGrowth    // on top of that; see FillDisk
 	EtcdFull               int           // number of times the etcd database reaches its quota
 	KernelHangsVersion     string        // Talos version that hangs at its first log line
 	ColdBootHangsVersion   string        // Talos version that starts by kexec but hangs when the firmware starts it

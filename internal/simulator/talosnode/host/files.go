@@ -235,5 +235,5 @@ func (h *Host) dataBytes(size uint64) uint64 {
 	if faults.DiskUsedPercent > 0 {
 		used = size / 100 * uint64(faults.DiskUsedPercent)
 	}
-	return min(size, used+faults.DiskGrowth.Bytes(size))
+	return min(size, used)
 }

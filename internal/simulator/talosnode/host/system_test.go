@@ -43,27 +43,3 @@ func TestCPUCountersFollowThePodsAndNeverDecrease(t *testing.T) {
 		}
 	})
 }
-
-func TestADiskFillsAtItsRateUntilItIsFull(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		o := controlPlaneOptions(newWorld(t))
-		o.Machine.SetFaults(func(f *world.Faults) { f.DiskUsedPercent = 50 })
-		o.Machine.FillDisk(20)
-		for _, want := range []float64{30, 10, 0} {
-			time.Sleep(24 * time.Hour)
-			mounts, err := host.New(o).Mounts(t.Context(), nil)
-			if err != nil {
-				t.Fatal(err)
-			}
-			var free []float64
-			for _, m := range mounts.Messages[0].Stats {
-				if m.MountedOn == "/var" {
-					free = append(free, math.Round(100*float64(m.Available)/float64(m.Size)))
-				}
-			}
-			if len(free) != 2 || free[0] != want || free[1] != want {
-				t.Errorf("/var has %v percent free, want %v twice", free, want)
-			}
-		}
-	})
-}
