@@ -205,3 +205,29 @@ func databaseMegabytes(b *testing.B, s *store.Store) float64 {
 	must(0, s.Postgres().QueryRow(b.Context(), `SELECT pg_database_size(current_database())`).Scan(&size))(b)
 	return float64(size) / 1e6
 }
+
+func TestEachColumnOfTheNodeTableAndThePricesCanBeRead(t *testing.T) {
+	eachUsageLab(t, func(t *testing.T, l *usageLab) {
+		id, ctx := l.server.ID, scoped(t, l.cluster.ID)
+		l.saveAfter(t, 0, new(1.0))
+		list := fleet.PodList{ClusterID: l.cluster.ID, Nodes: map[string]fleet.NodePods{id: {NodeCreatedAt: noon}}}
+		must(0, l.SavePodList(t.Context(), list))(t)
+
+		for _, by := range []string{"", "address", "version", "age", "pods", "cpu", "memory", "disk"} {
+			keys := must(l.NodeKeys(ctx, l.cluster.ID, by))(t)
+			if len(keys) != 1 || keys[0].CreatedAt.Equal(noon) != (by == "age") {
+				t.Errorf("by %q: %+v", by, keys)
+			}
+		}
+		if created := must(l.NodeCreationTimes(ctx, l.cluster.ID, []string{id}))(t); !created[id].Equal(noon) {
+			t.Errorf("created: %v", created)
+		}
+		if at := must(l.LastBackupTime(ctx, "another"))(t); !at.IsZero() {
+			t.Errorf("last backup: %v", at)
+		}
+		isNode := func(g store.PriceGroup) bool { return g.ClusterID == l.cluster.ID && slices.Equal(g.IDs, []string{id}) }
+		if groups := must(l.PriceGroups(t.Context()))(t); !slices.ContainsFunc(groups, isNode) {
+			t.Errorf("price groups: %+v", groups)
+		}
+	})
+}

@@ -19,6 +19,9 @@ import (
 // maxParallelSamples applies to each cluster, so that an unreachable one does not hold up the others.
 const maxParallelSamples = 32
 
+// sampleTimeout is longer than that of a health check, because the samples of an overloaded node matter most.
+const sampleTimeout = 15 * time.Second
+
 // sampler records the usage of nodes. It keeps a connection to each, because a handshake costs more than a sample.
 // Health checks do not use these connections: they must find out whether a node accepts new ones.
 type sampler struct {
@@ -153,13 +156,12 @@ func (s *sampler) sampleNode(ctx context.Context, c *fleet.Cluster, n *sampledNo
 			return sample, err
 		}
 	}
-	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
-		reading, err := n.conn.ReadUsage(ctx)
-		if !reading.At.IsZero() {
-			sample, n.reading = reading.Since(n.reading), reading
-		}
-		return err
-	})
+	ctx, cancel := context.WithTimeout(ctx, sampleTimeout)
+	defer cancel()
+	reading, err := n.conn.ReadUsage(ctx)
+	if !reading.At.IsZero() {
+		sample, n.reading = reading.Since(n.reading), reading
+	}
 	return sample, err
 }
 

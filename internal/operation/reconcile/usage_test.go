@@ -14,6 +14,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/reconcile"
+	"github.com/talos-manager/talos-manager/internal/simulator/world"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
 )
@@ -165,5 +166,20 @@ func TestSamplingRunsOnOneReplica(t *testing.T) {
 		stop()
 		must(t, second.ReleaseNamedLeases(t.Context()))
 		wantLease(true)
+	})
+}
+
+// A recorded node with a load of 30 took most of a second for each call.
+func TestAnOverloadedNodeIsSampled(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t)
+		c := l.installCluster(t)
+		l.machine(t, "worker-1").SetFaults(func(f *world.Faults) { f.TalosDelay = 2 * time.Second })
+		l.Store.SetSampleInterval(time.Minute)
+		startSampling(t, l.Reconciler)
+		time.Sleep(40 * time.Second)
+		if u := clusterUsage(t, l.Store, c.ID); u.Time.IsZero() || u.Unsampled > 0 {
+			t.Errorf("got %+v", u)
+		}
 	})
 }
