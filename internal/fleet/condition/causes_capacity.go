@@ -42,7 +42,7 @@ func capacityCause(cluster fleet.Cluster, w fleet.CapacityWarning) Cause {
 	switch w.Kind {
 	case fleet.PodsPending:
 		c.Kind, c.Impact = KindPendingPods, "is out of capacity"
-		c.Fact = pods + fleet.Plural(w.Count, " stays", " stay") + " Pending for lack of resources"
+		c.Fact = pods + fleet.Plural(w.Count, " stays", " stay") + " Pending: " + w.Reason
 		c.Meaning = "Lower the requests, or add workers that are large enough."
 	case fleet.NoHeadroom:
 		c.Kind, c.Impact = KindHeadroom, "has no spare capacity"
@@ -66,7 +66,7 @@ func capacityCause(cluster fleet.Cluster, w fleet.CapacityWarning) Cause {
 func scaleUpRemedy(cluster string, s fleet.ScaleUp) Remedy {
 	switch count := strconv.Itoa(s.Count); {
 	case s.Pool.ID == "":
-		return newRemedy("Add a worker", "", s.Command)
+		return newRemedy("Add workers", "", s.Command)
 	case s.Pool.Count < s.Count && !s.Pool.Hold.Paused:
 		return newRemedy("Scale "+s.Pool.Name+" to "+count, "", s.Pool.Command("scale", cluster, "--count", count))
 	}

@@ -84,6 +84,10 @@ func (c capacityCheck) warnOfPods(
 		return w, nil
 	}
 	w = fleet.CapacityWarning{Kind: kind, Node: node, Count: len(pods), Pod: pods[0].Namespace + "/" + pods[0].Name}
+	w.Reason = pods[0].Shortage
+	if kind == fleet.NoHeadroom { // Pending pods would fill the new nodes first
+		pods = slices.Concat(c.pods.Pending, pods)
+	}
 	w.ScaleUp, err = c.planScaleUp(ctx, func(s fleet.Server) int {
 		return c.pods.NodesNeeded(s.Hostname(), pods, maxNodesAdvised)
 	})

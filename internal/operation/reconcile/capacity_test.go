@@ -80,7 +80,7 @@ func TestCapacityWarningsFollowPodsAndPools(t *testing.T) {
 
 		l.addLargePod("a")
 		l.listLater()
-		causes := l.want("Pod default/a would not fit on other nodes if worker-1 failed | Add a worker: " +
+		causes := l.want("Pod default/a would not fit on other nodes if worker-1 failed | Add workers: " +
 			"server create --cluster prod --type " + worker.Product + " --location " + worker.Location + " --count 1")
 		if !strings.Contains(causes[0].Meaning, " EUR per month") {
 			t.Errorf("no price in %q", causes[0].Meaning)
@@ -92,7 +92,11 @@ func TestCapacityWarningsFollowPodsAndPools(t *testing.T) {
 		l.addLargePod("b")
 		l.addLargePod("c")
 		l.listLater()
-		l.want("2 pods, such as default/b, stay Pending for lack of resources | Scale web to 3: pool scale prod web --count 3")
+		l.want("2 pods, such as default/b, stay Pending: Insufficient cpu | Scale web to 3: pool scale prod web --count 3")
+		lists, err := l.Store.PodLists(t.Context())
+		if count := lists[l.cluster.ID].Warning(fleet.NoHeadroom).ScaleUp.Count; err != nil || count != 4 {
+			t.Errorf("headroom for three large pods takes %d workers, want 4: %v", count, err)
+		}
 		report, err := l.Checkup(t.Context(), l.cluster)
 		if err != nil || len(report.Problems()) > 0 {
 			t.Errorf("the health check fails: %v, %q", err, report.Problems())

@@ -38,6 +38,7 @@ func (r resources) share(limit resources) float64 {
 // Demand is what a pod needs from a node.
 type Demand struct {
 	Namespace, Name string
+	Shortage        string // of a Pending pod, such as "Insufficient cpu"
 	requests        resources
 	selector        map[string]string
 	affinity        *corev1.Affinity

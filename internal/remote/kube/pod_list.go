@@ -107,7 +107,8 @@ func demandOf(p *corev1.Pod) Demand {
 	// Like the scheduler, this covers init containers, sidecars, overhead, pod-level requests and unfinished resizes.
 	requests := toResources(resource.PodRequests(p, resource.PodResourcesOptions{UseStatusResources: true}))
 	requests.pods = 1
-	return Demand{p.Namespace, p.Name, requests, p.Spec.NodeSelector, p.Spec.Affinity, p.Spec.Tolerations}
+	shortage := lackOfResources.FindString(findPodCondition(p, corev1.PodScheduled).Message)
+	return Demand{p.Namespace, p.Name, shortage, requests, p.Spec.NodeSelector, p.Spec.Affinity, p.Spec.Tolerations}
 }
 
 var lackOfResources = regexp.MustCompile(`Insufficient (cpu|memory|ephemeral-storage)|Too many pods`)

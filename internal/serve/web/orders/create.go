@@ -83,6 +83,11 @@ func (s *Site) LoadCreatePage(r *http.Request) (page.View, error) {
 	if d.Catalog.Problem == nil {
 		if d.Values = given; r.Method != http.MethodPost {
 			d.Values, err = s.proposeServers(ctx, c, d.Catalog)
+			for _, name := range []string{"workers", "type", "location"} { // from a remedy
+				if given.Has(name) {
+					d.Values[name] = given[name]
+				}
+			}
 		}
 		if err == nil && given.Has("replace") {
 			err = s.proposeReplacement(ctx, &d, c, given.Get("replace"))

@@ -27,7 +27,12 @@ func GroupURL(clusterRef string, flags url.Values) string {
 func cloudRemedyPage(remedy fleet.Remedy) Option {
 	switch remedy.Action {
 	case "server create", "server types":
-		return Option{WithQuery(CreateServersPath, url.Values{"cluster": parseFlags(remedy.Args)["cluster"]}), "Create Cloud servers…"}
+		flags := parseFlags(remedy.Args)
+		query := url.Values{"cluster": flags["cluster"]}
+		if namesWorkers := flags.Has("count") && !flags.Has("role"); namesWorkers {
+			query["workers"], query["type"], query["location"] = flags["count"], flags["type"], flags["location"]
+		}
+		return Option{WithQuery(CreateServersPath, query), "Create Cloud servers…"}
 	case "server orders":
 		return Option{OrdersPath, "View orders"}
 	case "account leftovers":

@@ -95,7 +95,7 @@ func shortenChecklist(rows []ChecklistRow) checklist {
 
 	order := []fleet.Precaution{
 		fleet.PrecautionSavedKey, fleet.PrecautionBackup, fleet.PrecautionSecondPlace, fleet.PrecautionRestoreTest, fleet.PrecautionControlPlanes,
-		fleet.PrecautionEndpoint, fleet.PrecautionDataCentres,
+		fleet.PrecautionEndpoint, fleet.PrecautionDataCentres, fleet.PrecautionHeadroom,
 	}
 	slices.SortStableFunc(rows, func(a, b ChecklistRow) int {
 		return slices.Index(order, a.Precaution) - slices.Index(order, b.Precaution)
