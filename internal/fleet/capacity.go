@@ -16,10 +16,11 @@ const (
 type CapacityWarning struct {
 	Kind     Shortage  `json:"kind"`
 	Since    time.Time `json:"since"`
-	Count    int       `json:"count"`            // of pods or disks
-	Pod      string    `json:"pod,omitempty"`    // an example
-	Reason   string    `json:"reason,omitempty"` // why the scheduler rejects Pod
-	Node     string    `json:"node,omitempty"`   // the server whose disk fills first, or the node that must not fail
+	Count    int       `json:"count"`              // of pods or disks
+	Pod      string    `json:"pod,omitempty"`      // an example
+	Reason   string    `json:"reason,omitempty"`   // why the scheduler rejects Pod
+	Requests string    `json:"requests,omitempty"` // of Pod
+	Node     string    `json:"node,omitempty"`     // the server whose disk fills first, or the node that must not fail
 	ServerID string    `json:"server,omitempty"`
 	DaysLeft int       `json:"daysLeft,omitempty"`
 	ScaleUp  ScaleUp   `json:"scaleUp,omitzero"`

@@ -43,7 +43,7 @@ func capacityCause(cluster fleet.Cluster, w fleet.CapacityWarning) Cause {
 	case fleet.PodsPending:
 		c.Kind, c.Impact = KindPendingPods, "is out of capacity"
 		c.Fact = pods + fleet.Plural(w.Count, " stays", " stay") + " Pending: " + w.Reason
-		c.Meaning = "Lower the requests, or add workers that are large enough."
+		c.Meaning = "That pod requests " + w.Requests + ". Lower the requests, or add large enough workers."
 	case fleet.NoHeadroom:
 		c.Kind, c.Impact = KindHeadroom, "has no spare capacity"
 		c.Fact = pods + " would not fit on other nodes if " + w.Node + " failed"

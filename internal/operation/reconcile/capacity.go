@@ -83,8 +83,14 @@ func (c capacityCheck) warnOfPods(
 	if len(pods) == 0 {
 		return w, nil
 	}
-	w = fleet.CapacityWarning{Kind: kind, Node: node, Count: len(pods), Pod: pods[0].Namespace + "/" + pods[0].Name}
-	w.Reason = pods[0].Shortage
+	example := pods[0]
+	if kind == fleet.PodsPending { // the remedy skips pods that are too large for any node
+		example = slices.MinFunc(pods, kube.Demand.CompareSize)
+	}
+	w = fleet.CapacityWarning{
+		Kind: kind, Node: node, Count: len(pods),
+		Pod: example.Namespace + "/" + example.Name, Reason: example.Shortage, Requests: example.Size(),
+	}
 	if kind == fleet.NoHeadroom { // Pending pods would fill the new nodes first
 		pods = slices.Concat(c.pods.Pending, pods)
 	}

@@ -92,7 +92,10 @@ func TestCapacityWarningsFollowPodsAndPools(t *testing.T) {
 		l.addLargePod("b")
 		l.addLargePod("c")
 		l.listLater()
-		l.want("2 pods, such as default/b, stay Pending: Insufficient cpu | Scale web to 3: pool scale prod web --count 3")
+		causes = l.want("2 pods, such as default/b, stay Pending: Insufficient cpu | Scale web to 3: pool scale prod web --count 3")
+		if !strings.Contains(causes[0].Meaning, " CPU and 0 B of memory") {
+			t.Errorf("no requests in %q", causes[0].Meaning)
+		}
 		lists, err := l.Store.PodLists(t.Context())
 		if count := lists[l.cluster.ID].Warning(fleet.NoHeadroom).ScaleUp.Count; err != nil || count != 4 {
 			t.Errorf("headroom for three large pods takes %d workers, want 4: %v", count, err)

@@ -2,6 +2,7 @@ package kube
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"math"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/talos-manager/talos-manager/internal/base/lists"
+	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 // maxFailuresTried limits the nodes whose failure is simulated. One is too few: the largest may be idle, or one of many.
@@ -43,6 +45,16 @@ type Demand struct {
 	selector        map[string]string
 	affinity        *corev1.Affinity
 	tolerations     []corev1.Toleration
+}
+
+// Size returns the pod's requests as text.
+func (d Demand) Size() string {
+	return fmt.Sprintf("%g CPU and %s of memory", d.requests.milliCPU/1000, fleet.FormatBinaryBytes(int64(d.requests.memory)))
+}
+
+// CompareSize orders pods by their requests.
+func (d Demand) CompareSize(o Demand) int {
+	return cmp.Or(cmp.Compare(d.requests.milliCPU, o.requests.milliCPU), cmp.Compare(d.requests.memory, o.requests.memory))
 }
 
 func (d Demand) fits(n loadedNode) bool {

@@ -27,12 +27,12 @@ type PodList struct {
 }
 
 type loadedNode struct {
-	node             *corev1.Node
-	allocatable      resources
-	requested, fixed resources // fixed is the share of DaemonSets and static pods
-	movable          []Demand
-	failing, others  []fleet.Pod
-	podCount         int
+	node                   *corev1.Node
+	allocatable            resources
+	requested, fixed       resources // fixed is the share of DaemonSets and static pods
+	movable                []Demand
+	failing, others, ended []fleet.Pod
+	podCount               int
 }
 
 // ListPods reads all nodes and pods. Pods count as pending if they have been unschedulable since pendingBefore.
@@ -85,6 +85,8 @@ func (n *loadedNode) add(p *corev1.Pod) {
 	pod, shown, limit := summarizePod(p), &n.others, maxPodsPerNode
 	if pod.Failing {
 		shown, limit = &n.failing, maxFailingPods
+	} else if hasTerminated(p) {
+		shown = &n.ended
 	}
 	if len(*shown) < limit {
 		*shown = append(*shown, pod)
@@ -127,7 +129,7 @@ func (l *PodList) NodePods(name string) (fleet.NodePods, bool) {
 	if n == nil {
 		return fleet.NodePods{}, false
 	}
-	pods, r := slices.Concat(n.failing, n.others), n.requested
+	pods, r := slices.Concat(n.failing, n.others, n.ended), n.requested
 	pods = pods[:min(len(pods), maxPodsPerNode)]
 	requests := fleet.NodeRequests{CPU: r.milliCPU / 1000, Memory: r.memory, Disk: r.disk, Pods: int(r.pods)}
 	return fleet.NodePods{

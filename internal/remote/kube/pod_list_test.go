@@ -105,6 +105,7 @@ func TestPodsHaveTheStatusOfKubectlAndNoMessageOfAContainer(t *testing.T) {
 		"ready":    {running + `conditions: [{type: Ready, status: "True"}], containerStatuses: [` + up + `]`, ""},
 		"half":     {running + `containerStatuses: [` + done + `, ` + up + `]`, "the pod is not ready"},
 		"done":     {`phase: Succeeded, containerStatuses: [` + done + `]`, ""},
+		"reboot":   {`phase: Failed, reason: Terminated, containerStatuses: [` + done + `]`, ""},
 		"evicted":  {`phase: Failed, reason: Evicted, message: low on memory`, "low on memory"},
 	}
 	l := newRealLab(t)

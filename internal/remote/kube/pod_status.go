@@ -18,15 +18,17 @@ func summarizePod(p *corev1.Pod) fleet.Pod {
 		out.Restarts += int(c.RestartCount)
 		out.Reason = cmp.Or(out.Reason, containerFailure(c))
 	}
+	// A graceful shutdown leaves its pods behind as Failed, although their successors run.
+	wasShutDown := p.Status.Reason == "Terminated" || p.Status.Reason == "NodeShutdown"
 	switch {
-	case p.DeletionTimestamp != nil || p.Status.Phase == corev1.PodSucceeded:
+	case wasShutDown || p.DeletionTimestamp != nil || p.Status.Phase == corev1.PodSucceeded:
 		out.Reason = ""
 	case p.Status.Reason == "Evicted": // the kubelet's message names the resource
 		out.Reason = p.Status.Message
 	case p.Status.Phase == corev1.PodRunning && !isPodReady(p):
 		out.Reason = cmp.Or(out.Reason, "the pod is not ready")
 	}
-	out.Failing = out.Reason != "" || p.Status.Phase == corev1.PodFailed
+	out.Failing = out.Reason != "" || p.Status.Phase == corev1.PodFailed && !wasShutDown
 	out.Status, out.Reason = fmt.Sprintf("%.60s", podStatus(p)), fmt.Sprintf("%.200s", out.Reason)
 	return out
 }

@@ -40,6 +40,11 @@ var usageDescs = lists.Map(usageGauges(client.Usage{}), func(g usageGauge) *prom
 })
 
 func setUsage(set setGaugeFunc, u client.Usage, labels ...string) {
+	for _, r := range []*client.ResourceUsage{&u.CPU, &u.Memory, &u.Disk} {
+		if r.Used == nil { // as in usage.Sum, so that sums cover the same nodes
+			*r = client.ResourceUsage{}
+		}
+	}
 	for i, g := range usageGauges(u) {
 		if g.value != nil {
 			set(usageDescs[i], *g.value, labels...)

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"k8s.io/utils/ptr"
+
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/usage"
@@ -29,6 +31,14 @@ type ChartMark struct {
 	At   time.Time
 	Kind string // the axis shows its first letter
 	Href string // optional
+}
+
+// y puts boots below operations, which often cause one.
+func (m ChartMark) y() int {
+	if m.Href == "" {
+		return 42
+	}
+	return 24
 }
 
 var usageRanges = []Option{
@@ -62,12 +72,15 @@ func (h UsageHistory) Part() Part { return NewPart("usage", h, UsageCharts) }
 // minChartSamples is the length of the shortest time axis.
 const minChartSamples = 3
 
-// charts returns nothing if the range has no sample. The axis starts at the first sample or mark, so that a short
-// history fills it.
+// charts returns nothing if the range has no sample. The axis of an hour starts at the first sample or mark, so that
+// a short history fills it. Longer ranges would magnify their coarse steps.
 func (h UsageHistory) charts() []chart {
 	first := slices.IndexFunc(h.Samples, func(u client.Usage) bool { return u != client.Usage{Time: u.Time} })
 	if first < 0 || len(h.Samples) < 2 {
 		return nil
+	}
+	if h.Range == client.LastDay || h.Range == client.LastMonth {
+		first = 0
 	}
 	for first > 0 && len(h.Marks) > 0 && h.Marks[len(h.Marks)-1].At.Before(h.Samples[first].Time) {
 		first--
@@ -82,6 +95,7 @@ func (h UsageHistory) charts() []chart {
 		c := chart{title: r.Name, format: r.format, axis: axis, current: r.describe(now)}
 		c.area.name, c.dashed.name, c.limit.name = "Used", "Requested", "Capacity"
 		c.area.now, c.dashed.now = now.Used, now.Requested
+		c.limit.peak = ptr.Deref(now.Capacity, 0) // the averages lag behind a new node
 		for _, u := range samples {
 			c.add(r.of(u).Used, r.of(u).Requested, r.of(u).Capacity)
 		}

@@ -27,6 +27,9 @@ func TestUsageIsDrawnAsSampled(t *testing.T) {
 	marked := hourOfCPU(map[int]float64{59: 1})
 	marked.Marks = []ChartMark{{At: time.Unix(55*60, 0), Kind: "Reboot"}, {At: time.Unix(40*60, 0), Kind: "Boot"}}
 
+	day := hourOfCPU(map[int]float64{59: 1})
+	day.Range, day.Current.CPU.Capacity = client.LastDay, new(6.0)
+
 	for _, tc := range []struct {
 		reason string
 		view   templ.Component
@@ -38,6 +41,9 @@ func TestUsageIsDrawnAsSampled(t *testing.T) {
 		{"a short history has a short axis", UsageCharts(hourOfCPU(map[int]float64{59: 1})), `viewBox="0 0 3 100"`},
 		{"the axis includes the oldest mark", UsageCharts(marked), `class="event" x="75.00%"`},
 		{"an old sample is not current", UsageCharts(hourOfCPU(map[int]float64{3: 1})), "CPU, now unknown."},
+		{"a day keeps its axis", UsageCharts(day), `viewBox="0 0 60 100"`},
+		{"the top is the current capacity", UsageCharts(day), ">6 cores</text>"},
+		{"boots have their own row", UsageCharts(marked), `cy="42"`},
 		{"no samples", UsageCharts(hourOfCPU(nil)), "No samples"},
 		{"sampling is off", UsageCharts(UsageHistory{Disabled: true}), "SAMPLE_EVERY=0"},
 		{"a bar shows the share", UsageBar(CPU, gaps.Current), `width="50.00%"`},
