@@ -35,12 +35,13 @@ func TestCapacityWarningsLinkToThePrefilledPoolForm(t *testing.T) {
 
 func TestACapacityWarningWithoutAPoolPrefillsTheOrder(t *testing.T) {
 	t.Parallel()
-	l := newLabWithNodes(t, "control-plane-1")
+	l := newLabWithNodes(t, "control-plane-1", "worker-1")
 	create := fleet.Command("server create", "", "--cluster", "prod", "--type", "cpx32", "--location", "hel1", "--count", "2")
 	must(t, l.store.SavePodList(t.Context(), fleet.PodList{
 		ClusterID: l.nodes.ClusterRecord(t).ID, ExpiresAt: time.Now().Add(time.Hour),
 		Warnings: []fleet.CapacityWarning{{Kind: fleet.PodsPending, Count: 3, ScaleUp: fleet.ScaleUp{Command: create}}},
 	}))
+	l.get(t, "/servers/worker-1/remove-node", http.StatusOK).assertText(t, "may stay Pending")
 	form := l.followLinks(t, "/clusters/prod", "Add workers")
 	l.submit(t, form, createPath, nil, http.StatusOK).assertText(t, "2 servers", "cpx32 in hel1")
 }

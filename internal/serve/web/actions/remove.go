@@ -91,6 +91,16 @@ func (s *Site) addRemoval(ctx context.Context, req request, d *actionData) error
 	mayBeLost := v.State == fleet.Unhealthy || v.Power == fleet.PowerOff || !v.MissingAt.IsZero()
 	d.MoreOpen = d.MoreOpen || mayBeLost
 
+	podLists, err := s.Store.PodLists(ctx)
+	if err != nil {
+		return err
+	}
+	if l := podLists[req.cluster.ID]; l.Warning(fleet.PodsPending).Count+l.Warning(fleet.NoHeadroom).Count > 0 {
+		d.Plan.Warnings = append(d.Plan.Warnings, page.Notice{
+			Tone: page.Attention, Text: req.cluster.Name + " is short of capacity, so evicted pods may stay Pending.",
+		})
+	}
+
 	pool, _, err := s.Store.GroupOf(ctx, v)
 	if pool.ID == "" {
 		return err
