@@ -3,6 +3,7 @@ package condition
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
@@ -30,6 +31,10 @@ func labelRemedy(command fleet.Remedy) Remedy {
 		label = v.Title
 	case isOperation && command.Target != "":
 		label = v.Heading(command.Target)
+	case strings.HasPrefix(command.Command, "kubectl certificate approve"):
+		label = "If the node is yours"
+	case strings.HasPrefix(command.Command, "kubectl delete"):
+		label = "Delete it"
 	case command.Action == "cluster health":
 		label = "Check again"
 	case command.Action == "cluster workers":

@@ -9,7 +9,9 @@ import (
 // Sum adds up the samples of a cluster's nodes, and counts the nodes that did not answer. Use, requests and capacity
 // of a resource cover the same nodes, so that their ratios hold while a node is down.
 func Sum(nodes map[string]Sample) (sum Sample, unsampled int) {
+	lacksRate := false
 	for _, n := range nodes {
+		lacksRate = lacksRate || n.Memory.Used != nil && n.CPU.Used == nil
 		if n.Memory.Used == nil {
 			unsampled++
 		}
@@ -17,6 +19,9 @@ func Sum(nodes map[string]Sample) (sum Sample, unsampled int) {
 		addResource(&sum.Memory, n.Memory)
 		addResource(&sum.Disk, n.Disk)
 		sum.Received, sum.Sent, sum.Pods = add(sum.Received, n.Received), add(sum.Sent, n.Sent), add(sum.Pods, n.Pods)
+	}
+	if lacksRate { // as after a restart of the manager; the rest would pass for the whole cluster
+		sum.CPU = client.ResourceUsage{}
 	}
 	return sum, unsampled
 }

@@ -65,7 +65,7 @@ func TestSumsCoverOnlyMeasuredNodes(t *testing.T) {
 		"down": {Usage: client.Usage{CPU: unmeasured, Memory: unmeasured}},
 	})
 	got := show(s.CPU.Used, s.CPU.Requested, s.CPU.Capacity, s.Memory.Used, s.Memory.Requested, s.Memory.Capacity, s.Sent)
-	if got != "1 2 4 2 4 8 ?" || unsampled != 1 {
+	if got != "? ? ? 2 4 8 ?" || unsampled != 1 {
 		t.Errorf("%s, with %d unsampled", got, unsampled)
 	}
 }

@@ -95,7 +95,7 @@ func (o *Operations) quote(ctx context.Context, n client.NewServers) (q quote, e
 	q.Seconds = int(math.Ceil((o.Paced(creationTime) + install).Seconds()))
 
 	notes, err := o.controlPlaneNotes(ctx, p, q.Servers[:n.ControlPlanes])
-	q.Notes = append(q.Notes, notes...)
+	q.Notes = slices.Concat(q.Notes, notes, volumeNotes(n.NewCluster, q.Servers[n.ControlPlanes:]))
 	return q, err
 }
 
@@ -253,4 +253,18 @@ func describeLimits(catalog provider.Catalog, servers []client.QuotedServer) str
 	add(dedicated, "dedicated vCPU", "dedicated vCPUs")
 	add(len(servers), "IPv4 address", "IPv4 addresses")
 	return "Your Hetzner limits must leave room for " + strings.Join(parts, ", ") + ": " + manage.LimitsURL
+}
+
+// volumeNotes warns if a pod with a Cloud volume could not move to another worker of a new cluster.
+func volumeNotes(c *client.NewCluster, workers []client.QuotedServer) []string {
+	counts := map[string]int{}
+	for _, s := range workers {
+		counts[s.Location]++
+	}
+	hasVolumes := c != nil && c.Setup != nil && slices.Contains(c.Setup.Addons, client.AddonCSI)
+	hasLoneWorker := len(counts) > 1 && slices.Min(slices.Collect(maps.Values(counts))) == 1
+	if !hasVolumes || !hasLoneWorker {
+		return nil
+	}
+	return []string{"A Cloud volume cannot leave its location, so its pod needs a second worker there to fail over."}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"reflect"
+	"slices"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/base/lists"
@@ -90,7 +91,7 @@ func (r *Reconciler) recordClusterHealth(
 		h.Members = members.Records()
 	}
 	h.Talos = update(componentTalos, h.Talos, talosProblem)
-	h.NodesSince = nodesHealthySince(h.NodesSince, servers)
+	h.NodesSince = nodesHealthySince(h.NodesSince, now, servers)
 	if reflect.DeepEqual(h, c.Health) {
 		return nil
 	}
@@ -98,15 +99,11 @@ func (r *Reconciler) recordClusterHealth(
 	return r.Store.SetClusterHealth(ctx, c.ID, h)
 }
 
-func nodesHealthySince(previous time.Time, servers []fleet.Server) time.Time {
-	var lastReady time.Time
-	for _, s := range servers {
-		if s.State != fleet.Ready {
-			return time.Time{}
-		}
-		lastReady = fleet.Latest(lastReady, s.StateSince)
+func nodesHealthySince(previous, now time.Time, servers []fleet.Server) time.Time {
+	if slices.ContainsFunc(servers, func(s fleet.Server) bool { return s.State != fleet.Ready }) {
+		return time.Time{}
 	}
-	return cmp.Or(previous, lastReady)
+	return cmp.Or(previous, now) // the nodes' own times miss an outage that ended with a removal
 }
 
 // schedulingWarning is empty while nodes are being installed, so that it does not outlast the first worker's install.

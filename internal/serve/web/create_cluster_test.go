@@ -55,6 +55,7 @@ func TestDefaultCloudClusterPassesTheChecklist(t *testing.T) {
 	quote := l.submit(t, l.followLinks(t, "/", "Create cluster", "New Cloud servers"), createPath, nil, http.StatusOK)
 	quote.assertNoText(t, "one data center")
 	quote.assertNoText(t, "span network zones")
+	quote.assertText(t, "needs a second worker there")
 	run := l.submit(t, quote, createPath, oneValue("shareToken", "true"), http.StatusOK)
 	run.assertText(t, "0 of 5 done", " left", "Cancel operation")
 	if strings.Contains(run.source, `class="share working"`) {

@@ -116,6 +116,8 @@ func TestAPoolIsScaledDownOrDeletedWithItsServers(t *testing.T) {
 	p = l.get(t, p.linkWithText(t, "Scale down instead…"), http.StatusOK)
 	l.submit(t, p, form, nil, http.StatusOK).assertText(t, "Remove 1 worker")
 
+	l.get(t, l.markOrdered(t, "worker-1")+"?then=keep", http.StatusOK).assertText(t, "once this server is deleted")
+
 	p = l.submit(t, l.get(t, form, http.StatusOK), form, oneValue("delete", "true"), http.StatusOK)
 	p.assertText(t, "Delete pool and servers", "worker-1")
 	p = l.submit(t, p, form, nil, http.StatusUnprocessableEntity)
@@ -132,4 +134,13 @@ func TestDeletingAClusterWithServersLeadsOn(t *testing.T) {
 	l.populateRunning(t)
 	p := l.get(t, "/clusters/prod/delete", http.StatusOK)
 	l.get(t, p.linkWithText(t, "Destroy all servers…"), http.StatusOK).assertText(t, "The cluster's secrets")
+}
+
+func TestThePrechecksOfARemovalMentionItsApproval(t *testing.T) {
+	t.Parallel()
+	l, ctx := newLabWithNodes(t, "control-plane-1", "worker-1"), t.Context()
+	id := l.nodes.ClusterRecord(t).ID
+	must(t, l.store.Edit(ctx, "", nil, func(e *store.Edit) error { return e.RequireApproval(ctx, id, true) }))
+	l.nodes.Machine(t, "worker-1").CutPower()
+	l.get(t, "/servers/worker-1/remove-node?lost=true&ask=now", http.StatusOK).assertText(t, "Prechecks: approval required")
 }

@@ -118,6 +118,8 @@ func (p *plan) setVerdict(req request, dryRun *operation.DryRunResult) {
 		p.Verdict = "Prechecks: nothing to do"
 	case len(p.WarningKeys) > 0:
 		p.Verdict = hasWarnings
+	case dryRun.Approval != "":
+		p.Verdict = "Prechecks: approval required"
 	case len(p.Warnings) > 0:
 		p.Verdict = "Prechecks: another operation is running"
 	default:

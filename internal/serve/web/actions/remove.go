@@ -108,9 +108,15 @@ func (s *Site) addRemoval(ctx context.Context, req request, d *actionData) error
 	// A link replaces the dry run's warning, which ends in a command line.
 	warning, err := manage.DescribeLeavingGroup(ctx, s.Store, v)
 	d.Plan.Warnings = slices.DeleteFunc(d.Plan.Warnings, func(n page.Notice) bool { return n.Text == v.Name+": "+warning })
+	effect := "Node pool " + pool.Name + " keeps its count, and buys a replacement"
+	if pool.Hold.Paused {
+		effect += " once it is resumed"
+	} else if req.removal.mayDelete {
+		effect += " once this server is deleted"
+	}
 	scaleDown := page.GroupURL(req.cluster.ID, url.Values{"group": {pool.Name}, "remove": {v.ID}})
 	d.Plan.Warnings = append(d.Plan.Warnings, page.Notice{
-		Tone: page.Attention, Text: "Node pool " + pool.Name + " keeps its count, and buys a replacement.",
+		Tone: page.Attention, Text: effect + ".",
 		Link: page.Option{Value: scaleDown, Name: "Scale down instead…"},
 	})
 	return err
