@@ -61,10 +61,10 @@ func checkApplyCluster(t *testing.T, l *operationtest.Lab) {
 	// An unreachable node does not block the others.
 	l.UnreachableIP.Store(l.Machine(t, "control-plane-2").IPv4.String())
 	f, err := l.Ops.DryRun(t.Context(), verb.ApplyCluster.Kind, "prod", nil)
-	if want := "Apply the machine config to 4 nodes of prod? worker-1, worker-2, control-plane-1, control-plane-3: Effective on apply: machine.sysctls"; err != nil || f.Problem != nil || !strings.HasPrefix(f.Question.Text, want) {
+	if want := "Apply the machine config to 4 nodes of prod? worker-1, worker-2, control-plane-3, control-plane-1: Effective on apply: machine.sysctls"; err != nil || f.Problem != nil || !strings.HasPrefix(f.Question.Text, want) {
 		t.Errorf("it asks %q, %v, %v", f.Question.Text, f.Problem, err)
 	}
-	l.WantLog(t, l.WaitSuccessAfterCrashes(t, order(operationtest.CrashActor, `{"yes": true}`).ID), "skipped unreachable nodes: control-plane-2", "worker-1, worker-2, control-plane-1, control-plane-3")
+	l.WantLog(t, l.WaitSuccessAfterCrashes(t, order(operationtest.CrashActor, `{"yes": true}`).ID), "skipped unreachable nodes: control-plane-2", "worker-1, worker-2, control-plane-3, control-plane-1")
 	l.UnreachableIP.Store("")
 
 	op = l.WaitSuccess(t, order("test", `{"yes": true}`).ID)
