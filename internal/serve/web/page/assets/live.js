@@ -10,7 +10,10 @@
     node.nodeType === 1 && (node.hasAttribute("data-keep") || (node.tagName === "FORM" && node.hasAttribute("data-dirty")));
 
   const callbacks = {
-    beforeNodeMorphed: (old) => !isPreserved(old),
+    beforeNodeMorphed: (old, fresh) => {
+      if (old.tagName === "DETAILS" && old.id !== fresh.id) old.open = fresh.open; // it is another fold
+      return !isPreserved(old);
+    },
     beforeAttributeUpdated: (name, node) => !(name === "open" && node.tagName === "DETAILS"),
   };
 
