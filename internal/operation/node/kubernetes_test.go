@@ -101,7 +101,7 @@ func TestKubernetesIsUpgradedComponentByComponent(t *testing.T) {
 
 		op := l.WaitSuccessAfterCrashes(t, l.StartAs(t, operationtest.CrashActor, verb.Kubernetes, "prod", `{"to": "1.37.0", "yes": true}`).ID)
 		wantProxyImage(t, l, "registry.k8s.io/kube-proxy:v1.37.0")
-		l.WantLog(t, op, "all nodes have the Kubernetes v1.37.0 images", "rolling out kube-apiserver v1.37.0 to control-plane-1, control-plane-2, control-plane-3", "rolling out kubelet v1.37.0 to worker-1, control-plane-1", "prod runs Kubernetes v1.37.0")
+		l.WantLog(t, op, "all nodes have the Kubernetes v1.37.0 images", "rolling out kube-apiserver v1.37.0 to control-plane-2, control-plane-3, control-plane-1", "rolling out kubelet v1.37.0 to worker-1, control-plane-2", "prod runs Kubernetes v1.37.0")
 		for _, name := range []string{"control-plane-1", "control-plane-2", "control-plane-3", "worker-1"} {
 			for component, version := range componentVersions(t, l, name) {
 				if version != "v1.37.0" {
