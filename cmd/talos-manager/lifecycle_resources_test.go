@@ -90,7 +90,8 @@ func (c *clusterModel) deleteOrphanedResources() {
 		if r.isOfService() || r.labels["managed-by"] != "" || r.isOfManager() && !c.hasRecord {
 			c.note("%s is deleted in the Hetzner Console", r.title)
 			c.allow(1, r.title, deleted)
-			c.sim.Cloud.Submit(c.token, "DELETE", path, nil)
+			// A server that was just deleted holds its volumes a little longer.
+			c.await(func() error { return c.sim.Cloud.Call(c.token, "DELETE", path, nil, nil) })
 		}
 	}
 }
