@@ -101,5 +101,5 @@ func clickThroughOrder(t *testing.T, l *lab, b *webtest.Tab) {
 	b.ClickText("Review cost")
 	look("order-preview", "prod-worker-1")
 	b.ClickText("Order 1 server for 35.99 EUR per month")
-	look("order-run", "Create servers", "Ordering cpx32 in fsn1")
+	look("order-run", "0 of 1 done", "Ordering", "cpx32 in fsn1")
 }
