@@ -19,6 +19,7 @@ func TestLookingRefreshesTheCausesOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newCauseLab(t)
 		l.CheckInterval, l.SyncInterval = time.Hour, time.Hour
+		l.Store.SetSampleInterval(0) // pod lists would add connections
 		ctx, stop := context.WithCancel(t.Context())
 		var loops sync.WaitGroup
 		loops.Go(func() { l.Run(ctx) })
