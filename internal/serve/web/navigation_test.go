@@ -33,7 +33,7 @@ func TestEveryPageIsReachedInTwoClicks(t *testing.T) {
 		reached = append(reached, links(path, "")...)
 	}
 
-	elsewhere := []string{"/{$}", "/failed", "/search", "/run", "/rescue", "/apply", "/power", "/reboot", "/uncordon", "/remove-nodes", "/servers/assign", "/servers/vswitch", "/install/plan", // need a search or selected servers
+	elsewhere := []string{"/{$}", "/failed", "/search", "/run", "/rescue", "/apply", "/power", "/reboot", "/uncordon", "/servers/assign", "/servers/vswitch", "/install/plan", // need a search or selected servers
 		"/schematics/new"} // reached by a button on its list
 	for _, path := range web.PagePaths() {
 		if !strings.Contains(path, "{") && !slices.Contains(elsewhere, path) && !slices.Contains(reached, path) {

@@ -92,17 +92,6 @@ func TestAKeptServerIsShownAsStillBilled(t *testing.T) {
 	l.get(t, "/", http.StatusOK).assertText(t, "worker-1 is unassigned and still billed")
 }
 
-func TestRemovingSeveralNodesConfirmsNone(t *testing.T) {
-	t.Parallel()
-	l := newLabWithNodes(t, "control-plane-1", "worker-1", "worker-2")
-	p := l.get(t, "/remove-nodes?server=worker-1&server=worker-2", http.StatusOK)
-	p = l.submit(t, p, "/remove-nodes", nil, http.StatusUnprocessableEntity)
-	l.submit(t, p, "/remove-nodes", oneValue("then", "keep"), http.StatusOK).assertText(t, "worker-1", "worker-2")
-	if options := l.startedOptions(t, verb.Leave); options == nil || options["yes"] == true {
-		t.Errorf("no name was typed, so each removal must prompt; got %v", options)
-	}
-}
-
 func TestAPoolIsScaledDownOrDeletedWithItsServers(t *testing.T) {
 	t.Parallel()
 	l := newLabWithNodes(t, "control-plane-1", "worker-1")

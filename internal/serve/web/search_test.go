@@ -256,7 +256,7 @@ func TestSearchFindsEveryActionAndPage(t *testing.T) {
 	}
 
 	listed := l.get(t, "/search", http.StatusOK)
-	needSelection := []string{"/{$}", "/search", "/failed", "/run", "/apply", "/power", "/reboot", "/uncordon", "/remove-nodes", "/install/plan", "/servers/assign", "/servers/vswitch"}
+	needSelection := []string{"/{$}", "/search", "/failed", "/run", "/apply", "/power", "/reboot", "/uncordon", "/install/plan", "/servers/assign", "/servers/vswitch"}
 	for _, path := range web.PagePaths() {
 		if !strings.Contains(path, "{") && !slices.Contains(needSelection, path) && !listed.linksTo(path) {
 			t.Errorf("the search does not offer %s", path)

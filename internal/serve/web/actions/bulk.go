@@ -44,10 +44,7 @@ type bulkAction struct {
 }
 
 func (s *Site) bulkActions() []bulkAction {
-	return []bulkAction{
-		s.bulkApply(), s.bulkPower(), s.bulkReboot(), s.bulkUncordon(), s.bulkRescue(), s.bulkAssign(), s.bulkVSwitch(),
-		s.bulkRemove(),
-	}
+	return []bulkAction{s.bulkApply(), s.bulkPower(), s.bulkReboot(), s.bulkUncordon(), s.bulkRescue(), s.bulkAssign(), s.bulkVSwitch()}
 }
 
 // bulkVerb returns the action that starts v on each server. The form sets only v's main options and the extra ones; fixed
@@ -126,7 +123,9 @@ func (s *Site) loadBulkView(r *http.Request, b bulkAction, ids []string) (view p
 		req := b.request(r)
 		d.Form.Refresh = b.path + "?" + query.Encode()
 		d.Plan, refresh = s.checkBulk(r, req, rows)
-		maps.Copy(query, req.query())
+		for _, o := range req.chosenOptions() {
+			query.Set(o.Name, req.values[o.Name])
+		}
 	}
 
 	d.Plan.setBulkRows(rows)
@@ -171,9 +170,6 @@ func (s *Site) loadBulkRows(ctx context.Context, b bulkAction, ids []string) (ro
 
 // checkBulk adds the dry runs to the rows that are shown, and returns a plan with their verdict.
 func (s *Site) checkBulk(r *http.Request, req request, rows []planRow) (p plan, refresh time.Duration) {
-	if err := req.missingChoice(); err != nil {
-		return plan{Verdict: fleet.Capitalize(err.Error())}, 0
-	}
 	var ids []string
 	for _, row := range rows[:min(len(rows), maxBulkRows)] {
 		if row.Skipped == "" {

@@ -69,21 +69,17 @@ func (s *Site) fitRemoval(r *http.Request, req *request) error {
 	return err
 }
 
-func modeInput(form, mode, billed string) input {
-	field := page.Field{Form: form, Name: modeField, Label: "Server", Value: mode}
-	return input{Kind: pickInput, Field: field, Choices: []page.Choice{
-		{Value: verb.DeleteServer, Name: "Delete the server", Meaning: "It is deleted at Hetzner, and no longer billed."},
-		{Value: verb.KeepServer, Name: "Keep the server", Meaning: "It becomes unassigned. " + billed},
-	}}
-}
-
 // addRemoval adds the choice to the page of removeNode, and the other ways to remove the node.
 func (s *Site) addRemoval(ctx context.Context, req request, d *actionData) error {
 	v := req.server
 	if req.removal == nil || !v.IsNode() {
 		return nil
 	}
-	in := modeInput(req.formName(), req.removal.mode, s.DescribeBilling(ctx, v))
+	field := page.Field{Form: req.formName(), Name: modeField, Label: "Server", Value: req.removal.mode}
+	in := input{Kind: pickInput, Field: field, Choices: []page.Choice{
+		{Value: verb.DeleteServer, Name: "Delete the server", Meaning: "It is deleted at Hetzner, and no longer billed."},
+		{Value: verb.KeepServer, Name: "Keep the server", Meaning: "It becomes unassigned. " + s.DescribeBilling(ctx, v)},
+	}}
 	if !req.removal.mayDelete {
 		in.Choices, in.Hint = in.Choices[1:], notDeletable
 	}
@@ -120,26 +116,4 @@ func (s *Site) addRemoval(ctx context.Context, req request, d *actionData) error
 		Link: page.Option{Value: scaleDown, Name: "Scale down instead…"},
 	})
 	return err
-}
-
-// bulkRemove confirms nothing, so each operation prompts for the name of its server.
-func (s *Site) bulkRemove() bulkAction {
-	b := s.bulkVerb(verb.ByRemovalMode(verb.KeepServer), nil)
-	b.path, b.title, b.button, b.donePrefix = "/remove-nodes", "Remove nodes", "Remove %s…", "Removing "
-	b.summary = "Drains the nodes and removes them from their clusters. You confirm each by name on the next page."
-	b.request = func(r *http.Request) (req request) {
-		req.chooseMode(formValues(r).Get(modeField))
-		return req
-	}
-	b.inputs = func(r *http.Request) ([]input, error) {
-		in := modeInput(bulkForm, b.request(r).removal.mode, "It is still billed.")
-		in.Hint = "The manager deletes only servers that it created. It wipes and keeps the others."
-		return []input{in}, nil
-	}
-	b.validate = func(r *http.Request) error { return b.request(r).missingChoice() }
-	b.start = func(r *http.Request, actor, id string) (fleet.Operation, error) {
-		req := b.request(r)
-		return s.Operations.Start(r.Context(), actor, req.Kind, id, req.optionsJSON(false))
-	}
-	return b
 }

@@ -23,7 +23,7 @@ type request struct {
 	cluster fleet.Cluster     // the target or the server's cluster; zero if there is none
 	values  map[string]string // by option name; "" is unset
 	nodes   nodeSelection     // zero unless the operation works on nodes that can be ticked
-	removal *removal          // nil except on the pages that remove nodes
+	removal *removal          // nil except on the page that removes a node
 }
 
 // loadRequest reads the target from the path, and the options from the form or the query.
@@ -122,10 +122,6 @@ func (req request) formName() string { return req.pageVerb().Name() }
 
 // address returns the URL of the page with these choices.
 func (req request) address() string {
-	return page.ActionURL(req.pageVerb(), req.targetID(), req.query())
-}
-
-func (req request) query() url.Values {
 	query := req.nodes.query()
 	for _, o := range req.chosenOptions() {
 		query.Set(o.Name, req.values[o.Name])
@@ -133,7 +129,7 @@ func (req request) query() url.Values {
 	if req.removal != nil && req.removal.mode != "" {
 		query.Set(modeField, req.removal.mode)
 	}
-	return query
+	return page.ActionURL(req.pageVerb(), req.targetID(), query)
 }
 
 // optionsJSON returns the options as the operation takes them. With confirmed set, the operation does not ask before it begins.

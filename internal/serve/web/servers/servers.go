@@ -205,7 +205,6 @@ func bulkButtons(ctx context.Context) []page.Action {
 		{Label: "Power on…", Href: "/power"},
 		{Label: "Assign…", Href: "/servers/assign"},
 		{Label: "vSwitch…", Href: "/servers/vswitch"},
-		{Label: "Remove nodes…", Href: "/remove-nodes"},
 		{Label: "Retry", Href: "/servers/retry", Immediate: true},
 		{Label: "Sync", Href: "/servers/sync", Immediate: true},
 	}, func(a page.Action) bool { return !a.IsAllowed(ctx) })
