@@ -174,7 +174,7 @@ func (l *emulatedLab) waitForStep(id, step string, timeout time.Duration) client
 
 func (l *emulatedLab) waitForQuestion(id string) {
 	l.Helper()
-	for deadline := time.Now().Add(5 * time.Minute); ; time.Sleep(time.Second) {
+	for deadline := time.Now().Add(emulated.Timeout); ; time.Sleep(time.Second) {
 		op, err := l.client.Operation(l.Context(), id)
 		l.must(err)
 		if op.State == client.Asking {
@@ -199,7 +199,7 @@ func (l *emulatedLab) dumpLog(op client.Operation) {
 // waitForConsoleEvent returns the latest event of this name on the installed system's console.
 func (l *emulatedLab) waitForConsoleEvent(name string) console.Event {
 	l.Helper()
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
+	for deadline := time.Now().Add(emulated.Timeout); ; time.Sleep(50 * time.Millisecond) {
 		if e, ok := console.Last(l.machine.Console().String(), name); ok {
 			return e
 		}

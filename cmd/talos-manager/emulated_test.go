@@ -103,7 +103,7 @@ func installEmulated(t *testing.T, parts image.Parts, c emulatedCase) {
 		l.must(err)
 	}
 
-	op = l.waitForStep(op.ID, "hand over the config", 10*time.Minute)
+	op = l.waitForStep(op.ID, "hand over the config", emulated.Timeout)
 	l.checkIdentity(c)
 	if c.options.Delivery == "push" {
 		l.checkPushedConfig()
@@ -202,7 +202,7 @@ func (l *emulatedLab) checkPushedConfig() {
 		func(ctx context.Context, addr string) (net.Conn, error) { return l.machine.Dial(ctx, "tcp", addr) })))
 	l.must(err)
 	defer node.Close()
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(time.Second) {
+	for deadline := time.Now().Add(emulated.Timeout); ; time.Sleep(time.Second) {
 		if _, err = node.Version(l.Context()); err == nil || time.Now().After(deadline) {
 			break
 		}

@@ -18,7 +18,6 @@ import (
 	"strings"
 	"testing"
 	"testing/fstest"
-	"time"
 
 	"github.com/google/go-containerregistry/pkg/name"
 	"github.com/google/go-containerregistry/pkg/registry"
@@ -213,7 +212,7 @@ func bootUntilMounted(t *testing.T, disk image.Image, firmware emulated.Firmware
 	m.PowerOn()
 	defer m.PowerOff()
 
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), emulated.Timeout)
 	defer cancel()
 	for {
 		line, err := m.Console().Await(ctx, console.EventPrefix)

@@ -19,7 +19,7 @@ import (
 func bootEmulatedRescue(t *testing.T, o emulated.Options) (*emulated.Machine, *rescue.Session) {
 	t.Helper()
 	m := emulated.New(t, o)
-	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), emulated.Timeout)
 	t.Cleanup(cancel)
 	key := newSigner(t)
 	if err := m.BootRescue(ctx, key.PublicKey()); err != nil {

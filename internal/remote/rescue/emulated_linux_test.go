@@ -32,7 +32,7 @@ func TestAnImageIsWrittenOverALiveMirrorOfARealMachine(t *testing.T) {
 		{Bus: emulated.NVMe, Serial: "S675NX1T364493", WWN: "002538b321c5527d", Size: 11 << 30},
 		{Bus: emulated.SATA, Serial: "ZC1KEEP", WWN: "5000c500a1b2c3d4", Size: 11 << 30},
 	}})
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), emulated.Timeout)
 	defer cancel()
 	key := newSigner(t)
 	if err := m.BootRescue(ctx, key.PublicKey()); err != nil {

@@ -38,6 +38,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/talos-manager/talos-manager/internal/base/tier"
 )
@@ -140,6 +141,9 @@ func MissingParts() string {
 	}
 	return strings.Join(missing, ", ")
 }
+
+// Timeout ends a test whose machine hangs. An emulated CPU that competes with other tests needs minutes for a few boots.
+const Timeout = 15 * time.Minute
 
 // Require skips the test if the host cannot emulate a machine. In CI it fails the test instead.
 func Require(t testing.TB) {
