@@ -258,7 +258,7 @@ var rules = map[string]Rule{
 
 	// Alerts.
 	"list-notifiers":  readAll,
-	"show-metrics":    readAll,
+	"show-metrics":    read,
 	"test-notifier":   operateAll,
 	"add-notifier":    administerAll,
 	"update-notifier": administerAll,

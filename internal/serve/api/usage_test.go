@@ -55,15 +55,25 @@ func TestUsageIsVisibleOnlyToReadersOfItsCluster(t *testing.T) {
 		roles := []client.RoleBinding{{Role: "reader", Cluster: cluster}}
 		token, err := l.CreateToken(ctx, client.NewToken{Name: "reader" + cluster, Roles: roles})
 		l.must(err)
-		for path, want := range map[string]bool{
-			"/api/v1/clusters/prod/usage":         cluster != "other",
-			"/api/v1/clusters/prod/usage/history": cluster != "other",
-			"/api/v1/servers/cp-1/usage/history":  cluster != "other",
-			"/metrics":                            cluster == "",
-		} {
+		get := func(path string) *httptest.ResponseRecorder {
 			r, w := httptest.NewRequest(http.MethodGet, path, nil), httptest.NewRecorder()
 			r.Header.Set("Authorization", "Bearer "+token.Token)
 			l.app.Handler.ServeHTTP(w, r)
+			return w
+		}
+
+		metrics := get("/metrics").Body.String()
+		for text, want := range map[string]bool{
+			`cluster="prod"`: cluster != "other", "node_memory_used_bytes": cluster != "other",
+			`cost_incomplete{cluster="other"`: cluster != "prod",
+			`scope="fleet"`:                   cluster == "", "account_up": cluster == "", "operations_ended": cluster == "",
+		} {
+			if strings.Contains(metrics, text) != want {
+				t.Errorf("the metrics for a reader of %q have %s: %t", cluster, text, !want)
+			}
+		}
+		for _, path := range []string{"/clusters/prod/usage", "/clusters/prod/usage/history", "/servers/cp-1/usage/history"} {
+			w, want := get("/api/v1"+path), cluster != "other"
 			if strings.Contains(w.Body.String(), "4096") != want || (w.Code == http.StatusOK) != want {
 				t.Errorf("a reader of %q gets %d for %s: %s", cluster, w.Code, path, w.Body)
 			}

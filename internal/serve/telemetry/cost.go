@@ -30,9 +30,11 @@ func (r *recordsCollector) collectCosts(ctx context.Context, set setGaugeFunc) e
 			set(costDesc, net, scope, cluster, pool, amount.Currency)
 		}
 	}
-	setSum(costs.Fleet.Monthly, "fleet", "", "")
-	setSum(costs.Unassigned.Monthly, "unassigned", "", "")
-	setSum(costs.Orphaned.Monthly, "orphaned", "", "")
+	if costs.Fleet != nil {
+		setSum(costs.Fleet.Monthly, "fleet", "", "")
+		setSum(costs.Unassigned.Monthly, "unassigned", "", "")
+		setSum(costs.Orphaned.Monthly, "orphaned", "", "")
+	}
 	for _, c := range costs.Clusters {
 		setSum(c.Monthly, "cluster", c.Cluster.Name, "")
 		for pool, sum := range c.Pools {

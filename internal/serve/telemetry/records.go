@@ -7,13 +7,17 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
 // recordsCollector reads its metrics from the records at each scrape.
-type recordsCollector struct{ *manage.Manager }
+type recordsCollector struct {
+	*manage.Manager
+	scope rights.Scope
+}
 
 func newDesc(name, help string, labels ...string) *prometheus.Desc {
 	return prometheus.NewDesc(prometheus.BuildFQName(namespace, "", name), help, labels, nil)
@@ -48,16 +52,19 @@ func (r *recordsCollector) Describe(ch chan<- *prometheus.Desc) {
 
 // Collect implements prometheus.Collector. A failed read is reported as a scrape error, so that it is not mistaken for an empty result.
 func (r *recordsCollector) Collect(ch chan<- prometheus.Metric) {
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(rights.WithScope(context.Background(), r.scope), 20*time.Second)
 	defer cancel()
 	gauge := func(d *prometheus.Desc, v float64, labels ...string) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
 	}
-	gauge(databaseWritableDesc, boolValue(r.Store.CheckWritable(ctx) == nil))
-	for d, read := range map[*prometheus.Desc]func(context.Context, func(*prometheus.Desc, float64, ...string)) error{
-		activeOperationsDesc: r.collectOperations, clusterConditionDesc: r.collectClusters, accountUpDesc: r.collectAccounts,
-		costDesc: r.collectCosts,
-	} {
+	readers := map[*prometheus.Desc]func(context.Context, setGaugeFunc) error{
+		activeOperationsDesc: r.collectOperations, clusterConditionDesc: r.collectClusters, costDesc: r.collectCosts,
+	}
+	if !r.scope.Limited {
+		gauge(databaseWritableDesc, boolValue(r.Store.CheckWritable(ctx) == nil))
+		readers[accountUpDesc] = r.collectAccounts
+	}
+	for d, read := range readers {
 		if err := read(ctx, gauge); err != nil {
 			ch <- prometheus.NewInvalidMetric(d, err)
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/manage/audit"
@@ -22,17 +23,19 @@ const namespace = "talos_manager"
 
 // Telemetry counts finished operations and serves the metrics.
 type Telemetry struct {
-	http.Handler
 	Panics prometheus.Counter
 
-	ended *prometheus.CounterVec
-	steps *prometheus.HistogramVec
-	trace func(fleet.Operation) // nil if tracing is off
+	manager  *manage.Manager
+	registry *prometheus.Registry
+	ended    *prometheus.CounterVec
+	steps    *prometheus.HistogramVec
+	trace    func(fleet.Operation) // nil if tracing is off
 }
 
 // New returns a Telemetry. If OTEL_EXPORTER_OTLP_ENDPOINT is set, it also exports traces; closeTraces flushes and stops them.
 func New(ctx context.Context, version string, m *manage.Manager, forwarder *audit.Forwarder) (t *Telemetry, closeTraces func(context.Context) error, err error) {
 	t = &Telemetry{
+		manager: m,
 		Panics: prometheus.NewCounter(prometheus.CounterOpts{
 			Namespace: namespace, Name: "panics_total", Help: "Panics that this replica has recovered from.",
 		}),
@@ -54,11 +57,25 @@ func New(ctx context.Context, version string, m *manage.Manager, forwarder *audi
 	})
 	build.Set(1)
 	registry := prometheus.NewRegistry()
-	registry.MustRegister(t.ended, t.steps, build, &recordsCollector{m}, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	registry.MustRegister(t.ended, t.steps, build, &recordsCollector{Manager: m})
+	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	registry.MustRegister(auditCollector{forwarder}, t.Panics)
-	t.Handler = promhttp.HandlerFor(registry, promhttp.HandlerOpts{ErrorLog: slog.NewLogLogger(m.Log.Handler(), slog.LevelWarn), ErrorHandling: promhttp.ContinueOnError, Timeout: 30 * time.Second})
+	t.registry = registry
 	t.trace, closeTraces, err = startTracing(ctx, version)
 	return t, closeTraces, err
+}
+
+// ServeHTTP serves the metrics. A caller without a global role gets only the gauges of its clusters.
+func (t *Telemetry) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	registry := t.registry
+	if scope := rights.ScopeOf(r.Context()); scope.Limited {
+		registry = prometheus.NewRegistry()
+		registry.MustRegister(&recordsCollector{t.manager, scope})
+	}
+	promhttp.HandlerFor(registry, promhttp.HandlerOpts{
+		ErrorLog:      slog.NewLogLogger(t.manager.Log.Handler(), slog.LevelWarn),
+		ErrorHandling: promhttp.ContinueOnError, Timeout: 30 * time.Second,
+	}).ServeHTTP(w, r)
 }
 
 // RecordOperation records a finished operation. op must include its steps.
