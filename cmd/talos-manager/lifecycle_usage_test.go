@@ -6,12 +6,16 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet/usage"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
+	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/store/seal"
 )
 
 func runUsageScenario(t *testing.T) {
@@ -30,6 +34,7 @@ func runUsageScenario(t *testing.T) {
 		l.manager.start()
 		c.awaitUsage(time.Now())
 	})
+	l.step("fill a disk", c.fillDisk)
 	l.step("node off", c.powerOffPoolMember)
 }
 
@@ -111,7 +116,7 @@ func (c *clusterModel) runOutOfCapacity() {
 	c.kubectl("apply", "--validate=false", "-f", "greedy.yaml")
 	c.await(c.objectHas("1", "{.status.readyReplicas}", "deployment/greedy"))
 
-	out := c.awaitCapacityWarning(true)
+	out := c.awaitCapacityWarning("out of capacity", true)
 	remedy := strings.Fields(regexp.MustCompile(`pool scale .*`).FindString(out))
 	if price := fmt.Sprint(agreedCents / 100.0); len(remedy) == 0 || !strings.Contains(out, price) {
 		c.t.Fatalf("the warning lacks a remedy, or its price of %s:\n%s", price, out)
@@ -120,7 +125,8 @@ func (c *clusterModel) runOutOfCapacity() {
 	c.poolSize++
 	c.change(c.verifyPool, append(remedy, "--yes", "--wait")...)
 	c.await(c.objectHas("2", "{.status.readyReplicas}", "deployment/greedy"))
-	c.awaitCapacityWarning(false)
+	c.awaitCapacityWarning("out of capacity", false)
+	c.awaitCapacityWarning("no spare capacity", true)
 
 	c.awaitTop(func(all client.ClusterUsage) error {
 		for _, m := range c.machines(c.poolPattern()) {
@@ -134,11 +140,36 @@ func (c *clusterModel) runOutOfCapacity() {
 	c.kubectl("delete", "-f", "greedy.yaml")
 }
 
-func (c *clusterModel) awaitCapacityWarning(want bool) (out string) {
+// fillDisk stores the history of a disk that has filled steadily, because waiting for it would take six hours.
+func (c *clusterModel) fillDisk() {
+	ctx, name := c.t.Context(), c.pickPoolMember().Name
+	c.manager.kill()
+	box, err := seal.ParseBox(sealKey)
+	c.must(err)
+	db, err := store.Open(ctx, store.Options{DataDir: c.dataDir, DatabaseURL: c.databaseURL, Box: box})
+	c.must(err)
+	s, err := db.Server(ctx, name)
+	c.must(err)
+	day, err := db.UsageSamples(ctx, s.ID, client.LastDay)
+	c.must(err)
+	first := slices.IndexFunc(day, func(s usage.Sample) bool { return s.Ephemeral.Used != nil })
+	sample := day[first]
+	for _, earlier := range slices.Backward(day[:first]) {
+		// The disk is almost empty, so it must have been larger to have had more free space.
+		*sample.Disk.Capacity += 1e9
+		*sample.Ephemeral.Capacity += 1e9
+		c.must(db.SaveUsage(ctx, s.Assignment.ClusterID, earlier.Time, map[string]usage.Sample{s.ID: sample}))
+	}
+	c.must(db.Close())
+	c.manager.start()
+	c.awaitCapacityWarning("the disk of "+name+" fills within", true)
+}
+
+func (c *clusterModel) awaitCapacityWarning(text string, want bool) (out string) {
 	c.await(func() error {
 		time.Sleep(checkInterval)
-		if out = c.cli("cluster", "health", c.name); strings.Contains(out, "out of capacity") != want {
-			return fmt.Errorf("want a capacity warning: %t, got:\n%s", want, out)
+		if out = c.cli("cluster", "health", c.name); strings.Contains(out, text) != want {
+			return fmt.Errorf("want %q: %t, got:\n%s", text, want, out)
 		}
 		return nil
 	})

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
 
@@ -57,6 +58,44 @@ func TestRequestsAreThoseOfTheScheduler(t *testing.T) {
 	if got := l.nodePods("requests").Requests; got != want {
 		l.Errorf("got %+v, want %+v", got, want)
 	}
+}
+
+func TestPodsArePendingOnlyIfTheSchedulerLacksResources(t *testing.T) {
+	onSimulatorAndReal(t, func(l *lab) {
+		l.startControllers()
+		l.addNode("small", func(n *corev1.Node) {
+			n.Spec.Taints = []corev1.Taint{{Key: "small", Effect: corev1.TaintEffectNoSchedule}} // repels other tests
+			n.Status.Allocatable = corev1.ResourceList{
+				"cpu": resource.MustParse("2"), "memory": resource.MustParse("4Gi"), "pods": resource.MustParse("110"),
+			}
+		})
+		const spec = `nodeSelector: {kubernetes.io/hostname: %s}, tolerations: [{operator: Exists}],
+			containers: [{name: c, image: i, resources: {requests: {%s}}}]`
+		for name, spec := range map[string]string{
+			"fits": fmt.Sprintf(spec, "small", "cpu: 1"), "no-node": fmt.Sprintf(spec, "none", "cpu: 3"),
+			"cpu": fmt.Sprintf(spec, "small", "cpu: 3"), "memory": fmt.Sprintf(spec, "small", "memory: 5Gi"),
+		} {
+			l.createPod(`""`, "small-"+name, spec, "")
+			l.waitFor("the scheduler to try "+name, func() bool {
+				p, err := l.admin.CoreV1().Pods("default").Get(l.Context(), "small-"+name, metav1.GetOptions{})
+				return err == nil && len(p.Status.Conditions) > 0
+			})
+		}
+
+		l.waitFor("exactly the two large pods to lack resources", func() bool {
+			list, err := l.ListPods(l.Context(), time.Now().Add(time.Second))
+			if err != nil {
+				l.Fatal(err)
+			}
+			got := ""
+			for _, p := range list.Pending {
+				if name, ok := strings.CutPrefix(p.Name, "small-"); ok {
+					got += name + ": " + p.Shortage + ";"
+				}
+			}
+			return got == "cpu: Insufficient cpu;memory: Insufficient memory;"
+		})
+	})
 }
 
 func TestAFailingPodOnTheLastPageComesFirst(t *testing.T) {
