@@ -64,6 +64,16 @@ func (o *Operations) Report(ctx context.Context, clusterRef string, unsaved *cli
 	return r, err
 }
 
+// Settings returns a report with at least the saved settings and their warnings. It reads the nodes' records only if
+// there can be a warning.
+func (o *Operations) Settings(ctx context.Context, c fleet.Cluster) (client.Firewall, error) {
+	record, err := o.Store.Firewall(ctx, c.ID)
+	if err == nil && record.Settings.On && len(record.Network.Published) > 0 {
+		return o.Report(ctx, c.ID, nil)
+	}
+	return client.Firewall{Settings: client.FirewallSettings(record.Settings)}, err
+}
+
 // addLockout corrects the report of a manager that is locked out: the plan's rules for the Talos API are not in effect.
 func addLockout(r *client.Firewall, plan Plan) {
 	address := plan.Lockout()

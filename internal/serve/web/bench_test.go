@@ -156,8 +156,8 @@ func (l *lab) newMux() *http.ServeMux {
 	return mux
 }
 
-// measurePage requests path, and returns the median of the given number of runs. If form is set, it posts the form and follows
-// the redirect. It fails if the page is too large.
+// measurePage requests path, and returns the median of the given number of runs. If form is set, it posts the form. It follows
+// a redirect, and fails if the page is too large.
 func measurePage(b *testing.B, mux http.Handler, times int, path string, form url.Values) time.Duration {
 	b.Helper()
 	request := func(h http.Handler) *httptest.ResponseRecorder {
@@ -169,7 +169,7 @@ func measurePage(b *testing.B, mux http.Handler, times int, path string, form ur
 		r.SetBasicAuth("admin", password)
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, r)
-		if form != nil && w.Code == http.StatusSeeOther {
+		if w.Code == http.StatusSeeOther {
 			r = httptest.NewRequest(http.MethodGet, w.Header().Get("Location"), nil)
 			r.SetBasicAuth("admin", password)
 			w = httptest.NewRecorder()

@@ -3,6 +3,7 @@ package web_test
 import (
 	"net/http"
 	"net/url"
+	"strings"
 	"testing"
 )
 
@@ -23,4 +24,18 @@ func TestThePoolFormChangesSettingsAndControlsARoll(t *testing.T) {
 
 	p = l.submit(t, l.get(t, form, http.StatusOK), form, oneValue("cancelRoll", "true"), http.StatusOK)
 	l.submit(t, p, form, nil, http.StatusOK).assertNoText(t, "0 of 1 replaced")
+}
+
+func TestThePoolFormLimitsTheWorkersThatItOffers(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	_, cloud := l.addAccounts(t)
+	c, nodes := l.addRunningCluster(t, cloud, "prod", 1, 110)
+	l.seedPool(t, c, "web", nodes[1:6]...)
+
+	p := l.get(t, "/clusters/prod/workers?new=true", http.StatusOK)
+	p.assertText(t, "prod-w-106", "These are the first 100")
+	if n := strings.Count(p.source, `name="add"`); n != 100 {
+		t.Errorf("the form offers %d workers, want 100", n)
+	}
 }

@@ -92,7 +92,7 @@ func (s *Site) LoadFirewallFormPage(r *http.Request) (page.View, error) {
 	if page.IsPreview(r) && !r.URL.Query().Has("edit") {
 		return s.loadFirewallPreviewPage(r, c)
 	}
-	saved, err := s.Firewalls.Report(ctx, c.ID, nil)
+	saved, err := s.Firewalls.Settings(ctx, c)
 	if err != nil {
 		return page.View{}, err
 	}

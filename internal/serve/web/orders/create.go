@@ -142,13 +142,18 @@ func (s *Site) proposeServers(ctx context.Context, c fleet.Cluster, listed catal
 	}
 
 	values["controlPlanes"], values["workers"] = []string{"0"}, []string{"1"}
-	servers, err := s.Store.Servers(ctx, store.ServerFilter{ClusterID: c.ID, WithoutFacts: true, Sort: "role"})
-	for _, v := range servers {
-		if v.AccountID == listed.Account.ID {
-			values["type"], values["location"] = []string{v.Product}, []string{v.Location}
+	for _, role := range []fleet.Role{fleet.ControlPlane, fleet.Worker} { // a worker wins
+		last, err := s.Store.Servers(ctx, store.ServerFilter{
+			ClusterID: c.ID, AccountID: listed.Account.ID, Role: role, WithoutFacts: true, Sort: "-name", Limit: 1,
+		})
+		if err != nil {
+			return nil, err
+		}
+		if len(last) > 0 {
+			values["type"], values["location"] = []string{last[0].Product}, []string{last[0].Location}
 		}
 	}
-	return values, err
+	return values, nil
 }
 
 func createView(form page.ActionForm, body templ.Component, commands ...page.Command) page.View {

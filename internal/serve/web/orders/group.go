@@ -24,6 +24,9 @@ import (
 
 const groupForm = "group"
 
+// maxCandidates limits the workers that the form offers to add to a pool.
+const maxCandidates = 100
+
 // groupData is the form of a group of workers.
 type groupData struct {
 	Form       page.ActionForm
@@ -108,14 +111,18 @@ func (s *Site) loadGroupChoices(ctx context.Context, c fleet.Cluster, groups []c
 		return err
 	}
 
-	workers, err := s.Store.Servers(ctx, store.ServerFilter{ClusterID: c.ID, AccountID: d.Catalog.Account.ID, Role: fleet.Worker, States: fleet.NodeStates, WithoutFacts: true})
 	inGroup := map[string]bool{}
 	for _, g := range groups {
 		for _, m := range g.Members {
 			inGroup[m.ServerID] = true
 		}
 	}
-	d.Candidates = slices.DeleteFunc(workers, func(v fleet.Server) bool { return inGroup[v.ID] })
+	workers, err := s.Store.Servers(ctx, store.ServerFilter{
+		ClusterID: c.ID, AccountID: d.Catalog.Account.ID, Role: fleet.Worker, States: fleet.NodeStates,
+		WithoutFacts: true, Limit: len(inGroup) + maxCandidates,
+	})
+	workers = slices.DeleteFunc(workers, func(v fleet.Server) bool { return inGroup[v.ID] })
+	d.Candidates = workers[:min(len(workers), maxCandidates)]
 	return err
 }
 
