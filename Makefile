@@ -61,7 +61,7 @@ generate: ## templates of the web pages
 
 screenshots: ## pictures of every page, light, dark and on a phone, in docs/screenshots/pages; the manual's are copied from there
 	rm -rf docs/screenshots/pages
-	SCREENSHOTS=$(CURDIR)/docs/screenshots/pages $(GO) test -count=1 -run 'TestEveryPageFitsItsScreen|TestPicturesOfAFleet' ./internal/serve/web
+	SCREENSHOTS=$(CURDIR)/docs/screenshots/pages $(GO) test -count=1 -run 'TestEveryPageFitsItsScreen|TestPicturesOfAFleet|TestUsagePagesFit' ./internal/serve/web
 	SCREENSHOTS=$(CURDIR)/docs/screenshots/pages $(GO) test -count=1 -run TestAClusterIsMadeByClicks ./cmd/talos-manager
 	cd docs/screenshots/pages && cp $(foreach page,cluster guide plan,$(page)-light.webp $(page)-dark.webp) ..
 

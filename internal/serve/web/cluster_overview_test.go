@@ -155,3 +155,51 @@ func TestAnImportedNodeHasItsAgeFromKubernetes(t *testing.T) {
 		t.Errorf("got the order %s", p.nodeNames())
 	}
 }
+
+// The usage is made up, because real history takes an hour. The README shows the screenshot of "cluster".
+func TestUsagePagesFitClustersOfAnySize(t *testing.T) {
+	t.Parallel()
+	for name, size := range map[string]struct{ nodes, down int }{
+		"cluster": {6, 0}, "cluster-1": {1, 0}, "cluster-300": {300, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := newLab(t)
+			b := l.openTab(t, webtest.Options{}, "/")
+			l.addSampledCluster(t, size.nodes, size.down)
+			for suffix, path := range map[string]string{"-": "/clusters/prod", "-home-": "/"} {
+				b.Navigate(path)
+				b.WaitForText("prod", "EUR", " %")
+				for look, o := range map[string]webtest.Options{"light": {}, "dark": {Dark: true}, "phone": {Phone: true}} {
+					b.Emulate(o)
+					if !o.Phone {
+						b.SetWidth(1440)
+					}
+					if dir := screenshotDir(); dir != "" {
+						b.Screenshot(dir + "/" + name + suffix + look + ".webp")
+					}
+					assertFitsScreen(b, t, o.Phone)
+				}
+			}
+		})
+	}
+}
+
+// addSampledCluster adds the cluster prod, with a backup and a dismissed checklist.
+func (l *lab) addSampledCluster(t *testing.T, size, down int) {
+	robot, _ := l.addAccounts(t)
+	c, nodes := l.addRunningCluster(t, robot, "prod", min(size, 3), max(size-3, 0))
+	l.seedInstalls(t, c, nodes)
+	if size > 3 {
+		l.seedPool(t, c, "web", nodes[3:]...)
+	}
+	l.markOff(t, c, nodes[size-down:]...)
+	l.seedUsage(t, "prod", 5*down)
+	backup := fleet.Backup{ID: fleet.NewID(), ClusterID: c.ID, At: time.Now().Add(-time.Hour)}
+	must(t, l.store.AddBackup(t.Context(), backup))
+	for _, p := range []fleet.Precaution{
+		fleet.PrecautionBackup, fleet.PrecautionAlertChannel, fleet.PrecautionRestoreTest, fleet.PrecautionDataCentres,
+		fleet.PrecautionSecondPlace,
+	} {
+		must(t, l.app.Manager.SetPrecautionDismissed(t.Context(), "admin", c, p, true))
+	}
+}
