@@ -83,7 +83,8 @@ func (r *Reconciler) updateNodes(ctx context.Context, clusterID string, why trig
 	wg.Go(func() { members = r.inspectEtcd(ctx, c, servers) })
 	k, nodes, err := r.connectAndListNodes(ctx, c)
 	wg.Wait()
-	recordErr := errors.Join(r.recordClusterHealth(ctx, c, servers, members, nodes, err, why), r.clearLostRecords(context.WithoutCancel(ctx), c, servers, members))
+	recordErr := errors.Join(r.recordClusterHealth(ctx, c, servers, members, nodes, err, why),
+		r.clearLostRecords(context.WithoutCancel(ctx), c, servers, members))
 	if err != nil {
 		return errors.Join(err, recordErr, r.handleAPIDown(context.WithoutCancel(ctx), c, servers))
 	}

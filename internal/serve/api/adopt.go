@@ -29,7 +29,8 @@ func (a *api) adoptNodes(ctx context.Context, in *struct {
 		return nil, err
 	}
 	if !wholeCluster && (b.DryRun || b.Yes || len(b.Nodes) > 0) {
-		return nil, fleet.Errorf(fleet.Invalid, "nodes, dryRun and yes apply only to an unmanaged cluster").WithHint("omit them, or also pass its talosconfig")
+		return nil, fleet.Errorf(fleet.Invalid, "nodes, dryRun and yes apply only to an unmanaged cluster").
+			WithHint("omit them, or also pass its talosconfig")
 	}
 	if wholeCluster && (b.LeaveSettings || len(b.Servers) > 0) {
 		return nil, fleet.Errorf(fleet.Invalid, "servers and leaveSettings apply only to a cluster that is already managed").

@@ -62,7 +62,8 @@ type logsFilter struct {
 
 func parseLogsFilter(q url.Values) logsFilter {
 	return logsFilter{
-		Text: strings.TrimSpace(q.Get("text")), Regexp: q.Get("regexp") == "true", Node: q.Get("node"), Service: strings.TrimSpace(q.Get("service")), Level: q.Get("level"),
+		Text: strings.TrimSpace(q.Get("text")), Regexp: q.Get("regexp") == "true", Node: q.Get("node"),
+		Service: strings.TrimSpace(q.Get("service")), Level: q.Get("level"),
 		From: q.Get("from"), To: q.Get("to"), Before: q.Get("before"), After: q.Get("after"), Newest: q.Get("newest") == "true",
 	}
 }

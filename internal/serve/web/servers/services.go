@@ -163,7 +163,10 @@ func queryErrorNotice(v fleet.Server, err error) page.Notice {
 	if !talos.IsTransportError(err) && !errors.Is(err, context.DeadlineExceeded) {
 		return page.ErrorNotice(err)
 	}
-	return page.Notice{Tone: page.Attention, Text: v.Name + " is unreachable.", Hint: "It may be off or rebooting. Error: " + talos.ErrorText(talos.UnwrapCallError(err))}
+	return page.Notice{
+		Tone: page.Attention, Text: v.Name + " is unreachable.",
+		Hint: "It may be off or rebooting. Error: " + talos.ErrorText(talos.UnwrapCallError(err)),
+	}
 }
 
 // configNotices returns a notice for each service that waits for its ExtensionServiceConfig.
