@@ -30,11 +30,11 @@ func BenchmarkIdle(b *testing.B) {
 	}
 }
 
-// BenchmarkUsageSampling measures what samples and pod lists add for 1,000 nodes in 50 clusters. That includes the
-// first round, with its handshakes.
+// BenchmarkUsageSampling measures what samples and pod lists add for 1,000 nodes in 50 clusters. Health checks
+// run only at the start: with the simulator, those of two managers would saturate two cores and hide the difference.
 func BenchmarkUsageSampling(b *testing.B) {
 	for b.Loop() {
-		without, with := newIdleFleet(b, 20, 50).measure(0)
+		without, with := newIdleFleet(b, 20, 50).measure(2*time.Minute, "LOOK_EVERY=1h")
 		b.ReportMetric(without, "%-without-sampling")
 		b.ReportMetric(with-without, "%-of-a-core-added(<5)")
 	}
@@ -92,7 +92,10 @@ func (f *idleFleet) addPods(ctx context.Context) {
 		node := f.inventory.machines[i/idlePodsPerNode].Name
 		_, err := pods.Create(ctx, &corev1.Pod{
 			ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprint("app-", i)},
-			Spec:       corev1.PodSpec{NodeName: node, Containers: []corev1.Container{container}},
+			Spec: corev1.PodSpec{
+				NodeName: node, Containers: []corev1.Container{container},
+				Tolerations: []corev1.Toleration{{Operator: corev1.TolerationOpExists}},
+			},
 		}, metav1.CreateOptions{})
 		f.must(err)
 	}
@@ -141,10 +144,10 @@ func (f *idleFleet) copyCluster(ctx context.Context, copies int) {
 }
 
 // measure runs two managers side by side at the real pace, and returns the percentage of a core that each uses.
-func (f *idleFleet) measure(settle time.Duration) (without, with float64) {
+func (f *idleFleet) measure(settle time.Duration, env ...string) (without, with float64) {
 	const period = 3 * time.Minute // of the pod list
-	_, off := f.serveCopy("SAMPLE_EVERY=0")
-	sampling, on := f.serveCopy("SAMPLE_EVERY=1m")
+	_, off := f.serveCopy(append(env, "SAMPLE_EVERY=0"))
+	sampling, on := f.serveCopy(append(env, "SAMPLE_EVERY=1m"))
 	time.Sleep(settle)
 	offBefore, onBefore := off.cpuTime(), on.cpuTime()
 	time.Sleep(period)
@@ -156,7 +159,7 @@ func (f *idleFleet) measure(settle time.Duration) (without, with float64) {
 		f.must(err)
 		hasPods := u.Pods != nil && *u.Pods >= idlePodsPerNode*f.opts.Servers
 		if u.CPU.Used == nil || u.Unsampled > 0 || !hasPods {
-			f.b.Fatalf("cluster %s lacks samples of %d nodes, or pods: %+v", name, u.Unsampled, u.Usage)
+			f.b.Fatalf("cluster %s: %d nodes have no sample, all pods are listed: %t", name, u.Unsampled, hasPods)
 		}
 	}
 	off.recordPeakMemory("MB-without-sampling")
@@ -167,11 +170,11 @@ func (f *idleFleet) measure(settle time.Duration) (without, with float64) {
 	return without, with
 }
 
-func (f *idleFleet) serveCopy(env string) (*runner, *meter) {
+func (f *idleFleet) serveCopy(env []string) (*runner, *meter) {
 	o := f.opts
 	o.Dir, o.Speed = f.b.TempDir(), 1
 	f.must(exec.Command("cp", "-a", filepath.Join(f.opts.Dir, "data"), o.Dir).Run()) // keeps the key's file mode
-	r, pid := serveOnSimulator(f.b, f.binary, o, f.sim, f.inventory, env)
+	r, pid := serveOnSimulator(f.b, f.binary, o, f.sim, f.inventory, env...)
 	f.b.Cleanup(r.stop)
 	return r, &meter{b: f.b, pid: pid}
 }
