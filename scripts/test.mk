@@ -4,9 +4,11 @@ jobs = lint qemu general race lifecycle
 all: $(jobs)
 
 # In a whole run, no test starts until everything is compiled: compilers starve tests that have real-time limits.
+# Emulated machines and the race detector are slow even on a core of their own, so they take turns at one.
 # The lifecycle test runs four managers and their simulators, so it waits for the other tests with such limits.
 ifeq ($(MAKECMDGOALS),)
 qemu general race: tools compile-race
+race: qemu
 lifecycle: general race
 endif
 
@@ -27,7 +29,10 @@ race_flags = -race $(less_inlining) $(foreach m,sqlite/lib libc memory,'-gcflags
 export GORACE = clear_shadow_mmap_threshold=1073741824
 raced = $(shell jq -r '."race-packages" + ."race-tests" | keys[]' bin/test-plan.json)
 
-run = time go run ./test/run
+# As root, Chromium raises the priority of its threads, which starves the other tests.
+keep_priority := setpriv --bounding-set=-sys_nice --inh-caps=-sys_nice
+niceness = 0
+run = time $(shell $(keep_priority) echo $(keep_priority) 2>/dev/null) nice -n $(niceness) go run ./test/run
 test_flags = -cpu 1 -parallel 4 -timeout 45m
 
 packages:
@@ -51,13 +56,14 @@ tools: machine-parts
 lint: packages
 	time nice -n 19 bash scripts/lint.sh
 
-# Many of these tests wait for half of their time.
+# Many of these tests wait for half of their time. At this niceness, three packages together weigh as much as one other job.
+general: private niceness = 5
 general: tools
 	$(run) -p 3 general $(test_flags)
 
-# One machine at a time in each package: its clock goes on while it waits for a CPU.
+# One machine at a time: its clock goes on while it waits for a CPU.
 qemu: machine-parts
-	$(run) -p 2 qemu $(test_flags) -parallel 1
+	$(run) qemu $(test_flags) -parallel 1
 
 # Tests in bubbles of testing/synctest crash the race detector on two CPUs (Go 1.26, timer.maybeRunChan), so whole packages get one.
 race: compile-race tools

@@ -124,8 +124,11 @@ func TestAChangeReachesTheTableOfServers(t *testing.T) {
 		t.Errorf("a new server patched %q, want the table", id)
 	}
 	l.addOperation(t, fleet.Operation{Kind: "server.install", ServerID: s.ID}, workflow.Change{State: fleet.Waiting, Step: ptr("boot Talos"), WaitingFor: ptr("the machine"), WaitUntil: ptr(time.Now()), Release: true})
-	waitForEvent(t, events, "patch", "Boot Talos: waiting for the machine")
-	waitForEvent(t, events, "patch", "1 operation")
+	_, before = waitForEvent(t, events, "patch", "Boot Talos: waiting for the machine")
+	// The operation is counted once it is stored, which can be an update before its step is.
+	if !slices.ContainsFunc(before, func(e streamEvent) bool { return strings.Contains(e.data, "1 operation") }) {
+		waitForEvent(t, events, "patch", "1 operation")
+	}
 }
 
 func TestALogIsFollowedWithoutGapsOrRepeats(t *testing.T) {

@@ -12,7 +12,11 @@ import (
 // depends on them.
 const KernelArgs = "loglevel=4 mitigations=off pti=off nokaslr norandmaps init_on_alloc=0 rodata=off hardened_usercopy=off randomize_kstack_offset=off " +
 	"lsm=capability audit=0 cgroup_disable=memory,pressure transparent_hugepage=never preempt=none nowatchdog tsc=reliable no_timer_check edd=off " +
-	"cryptomgr.notests initcall_blacklist=jent_mod_init,tracer_init_tracefs,i8042_init loop.max_loop=1"
+	"cryptomgr.notests initcall_blacklist=jent_mod_init,tracer_init_tracefs,i8042_init loop.max_loop=1 " + clockArg
+
+// clockArg states a typical frequency of the host's cycle counter. A kernel that measures it on a busy host can be so
+// wrong that its clock runs twenty times too fast, and its timeouts expire.
+const clockArg = "tsc_early_khz=3000000"
 
 // rescueCmdline is the kernel command line of the rescue system. Hetzner's NIC is always eth0.
 const rescueCmdline = "console=ttyS0 net.ifnames=0 panic=-1 " + KernelArgs
