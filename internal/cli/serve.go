@@ -86,11 +86,18 @@ func givenSettingFlags(f *pflag.FlagSet) map[string]string {
 // defaultMemoryLimit is the Go runtime's soft memory limit, because the manager often shares a small machine.
 const defaultMemoryLimit = 180 << 20
 
+// memoryPerNode covers the connection to a sampled node. Without it, a large fleet would collect garbage all the time.
+const memoryPerNode = 150 << 10
+
+func limitMemory(sampledNodes int) {
+	if os.Getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(defaultMemoryLimit + int64(sampledNodes)*memoryPerNode)
+	}
+}
+
 // serve runs a manager until ctx is done.
 func (p *program) serve(ctx context.Context, s app.Settings) error {
-	if os.Getenv("GOMEMLIMIT") == "" {
-		debug.SetMemoryLimit(defaultMemoryLimit)
-	}
+	limitMemory(0)
 	l, err := net.Listen("tcp", s.Listen) // fail before the data directory is created
 	if err != nil {
 		return fleet.Errorf(fleet.Invalid, "setting listen (LISTEN): %w", err).WithHint("choose another address: --listen :8081")
@@ -104,6 +111,7 @@ func (p *program) serve(ctx context.Context, s app.Settings) error {
 		return errors.Join(err, l.Close())
 	}
 	a.Operations.Charts.Isolate() // here, because only a binary that calls Run can be the worker
+	a.Reconciler.BeforeSampling = limitMemory
 	p.greet(ctx, a, managerURL(s, l))
 	return errors.Join(a.Run(ctx, l), a.Close())
 }

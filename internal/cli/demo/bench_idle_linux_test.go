@@ -89,7 +89,7 @@ func (f *idleFleet) addPods(ctx context.Context) {
 		container.Env = append(container.Env, corev1.EnvVar{Name: fmt.Sprint("V", i), Value: strings.Repeat("x", 50)})
 	}
 	for i := range idlePodsPerNode * f.opts.Servers {
-		node := f.inventory.machines[i/idlePodsPerNode].Name
+		node, _, _ := strings.Cut(f.inventory.machines[i/idlePodsPerNode].Name, ".")
 		_, err := pods.Create(ctx, &corev1.Pod{
 			ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprint("app-", i)},
 			Spec: corev1.PodSpec{

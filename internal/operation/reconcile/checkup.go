@@ -41,7 +41,10 @@ func (r *Reconciler) CheckClusters(ctx context.Context) error {
 	var wg panics.WaitGroup
 	for i, c := range clusters {
 		if !c.BootstrappedAt.IsZero() && !r.Now().Before(r.lastCheckup(c.ID).next) {
-			wg.Go(func() { _, errs[i] = r.checkCluster(ctx, c, periodic) })
+			wg.Go(func() {
+				defer r.takeTurn(ctx)()
+				_, errs[i] = r.checkCluster(ctx, c, periodic)
+			})
 		}
 	}
 	wg.Wait()

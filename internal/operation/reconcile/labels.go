@@ -3,18 +3,19 @@ package reconcile
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/remote/kube"
 )
 
-// applyRules brings a node's labels and taints in line with the rules.
-func (r *Reconciler) applyRules(ctx context.Context, k *kube.Cluster, s fleet.Server, n kube.Node) error {
-	rules, err := r.Store.NodeRules(ctx, s)
+// applyRules brings a node's labels and taints in line with its cluster's rules, and then with its node pool.
+func (r *Reconciler) applyRules(ctx context.Context, k *kube.Cluster, s fleet.Server, n kube.Node, rules []fleet.Rule) error {
+	pool, err := r.Store.PoolRule(ctx, s)
 	if err != nil {
 		return err
 	}
-	labels, taints := fleet.LabelsAndTaintsFor(&s, n.NonRuleLabels(), rules)
+	labels, taints := fleet.LabelsAndTaintsFor(&s, n.NonRuleLabels(), append(slices.Clip(rules), pool))
 	tookOver, err := r.takeOverFromTalos(ctx, k, s, n, labels, taints)
 	if err != nil || !tookOver && n.RulesApplied(labels, taints) {
 		return err

@@ -28,6 +28,7 @@ func (r *Reconciler) ReconcileNodes(ctx context.Context) error {
 			continue
 		}
 		wg.Go(func() { // an unreachable cluster must not delay the others
+			defer r.takeTurn(ctx)()
 			if err := r.reconcileClusterNodes(ctx, c.ID, periodic); err != nil {
 				errs[i] = fleet.Errorf(fleet.KindOf(err), "cluster %s: %w", c.Name, err).WithHint("%s", fleet.AdviceOf(err))
 			}
@@ -97,17 +98,21 @@ func (r *Reconciler) updateNodes(ctx context.Context, clusterID string, why trig
 		r.recordVersions(ctx, c, servers, byName), health.ApproveServingRequests(ctx, r.Operations, k, c), r.Operations.KeepRoles(ctx, k, c.ID),
 		r.releaseStaleExclusions(ctx, k, nodes), r.Operations.SetProviderIDs(ctx, k, c.ID, nodes...),
 	}
+	rules, err := r.Store.Rules(ctx, c.ID)
+	if err != nil {
+		return errors.Join(append(errs, err)...)
+	}
 	var down []notReadyServer
 	for _, s := range servers {
 		n := byName[s.Hostname()]
 		if reason := notReadyReason(s, n, silent[s.ID]); reason != "" {
 			down = append(down, notReadyServer{Server: s, reason: reason})
 			if n.Name != "" { // its taints must be there before it is Ready
-				errs = append(errs, r.applyRules(ctx, k, s, n))
+				errs = append(errs, r.applyRules(ctx, k, s, n, rules))
 			}
 			continue
 		}
-		errs = append(errs, r.updateReadyServer(ctx, k, s, n))
+		errs = append(errs, r.updateReadyServer(ctx, s), r.applyRules(ctx, k, s, n, rules))
 	}
 
 	return errors.Join(append(errs, r.markNotReady(ctx, down))...)
@@ -210,14 +215,14 @@ func (r *Reconciler) handleAPIDown(ctx context.Context, c fleet.Cluster, servers
 	return r.markNotReady(ctx, down)
 }
 
-// updateReadyServer updates the record of a server whose node is Ready, and applies the rules to the node.
-func (r *Reconciler) updateReadyServer(ctx context.Context, k *kube.Cluster, s fleet.Server, n kube.Node) error {
+// updateReadyServer updates the record of a server whose node is Ready.
+func (r *Reconciler) updateReadyServer(ctx context.Context, s fleet.Server) error {
 	if s.State != fleet.Ready && s.Power != fleet.PowerOn && s.Provider != fleet.Manual { // Robot's listings do not include the power state
 		if err := r.Operations.RecordPower(ctx, s, fleet.PowerOn); err != nil {
 			return err
 		}
 	}
-	return errors.Join(r.setStateAndAudit(ctx, s, fleet.Ready, ""), r.applyRules(ctx, k, s, n))
+	return r.setStateAndAudit(ctx, s, fleet.Ready, "")
 }
 
 // setStateAndAudit stores a server's state and reason, and writes an event if the state has changed.

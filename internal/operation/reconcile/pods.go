@@ -15,7 +15,6 @@ const (
 	podListInterval = 3 * time.Minute
 	podListLifetime = 10 * time.Minute
 	pendingGrace    = 5 * time.Minute // pods are briefly Pending in every rollout
-	maxPodLists     = 8               // at the same time
 )
 
 // ListPods stores the pods and capacity warnings of each cluster whose list is due.
@@ -32,16 +31,16 @@ func (r *Reconciler) ListPods(ctx context.Context) error {
 		return err
 	}
 
-	errs, slots := make([]error, len(clusters)), make(chan struct{}, maxPodLists)
+	errs := make([]error, len(clusters))
 	var wg panics.WaitGroup
 	for i, c := range clusters {
 		isDue := r.Now().Sub(last[c.ID].ListedAt) >= r.Operations.Paced(podListInterval)
 		if !isDue || c.BootstrappedAt.IsZero() || c.Health.API.Failing() {
 			continue
 		}
-		slots <- struct{}{}
+		endTurn := r.takeTurn(ctx)
 		wg.Go(func() {
-			defer func() { <-slots }()
+			defer endTurn()
 			if err := r.listClusterPods(ctx, c, last[c.ID]); err != nil {
 				errs[i] = fmt.Errorf("cluster %s: %w", c.Name, err)
 			}

@@ -33,6 +33,8 @@ type Reconciler struct {
 	HistoryMaxCount int
 	// Send delivers new and resolved notices to a notifier.
 	Send func(ctx context.Context, n fleet.Notifier, begun, over []fleet.Notice) error
+	// BeforeSampling, if set, is called in each round with the number of nodes that this replica stays connected to.
+	BeforeSampling func(nodes int)
 
 	mu                  sync.Mutex
 	comparisons         map[string]comparison    // by server
@@ -46,6 +48,7 @@ type Reconciler struct {
 	lastUnadoptedProbe  map[string]time.Time // by server, while it is not installed
 	silentAssignedCount int                  // newly assigned servers in a row that did not answer
 	silentAssignedAt    time.Time
+	turns               chan struct{} // see takeTurn
 
 	lastTakeoverState sync.Map // by server: the state of its node when rules last took over from Talos
 	tasks             sync.Map // by name; see runTask

@@ -67,6 +67,7 @@ func (r *Reconciler) serveRefreshes(ctx context.Context, requests <-chan struct{
 		}
 		for _, id := range r.claimRefreshes() {
 			wg.Go(func() {
+				defer r.takeTurn(ctx)()
 				var nodes int
 				err := panics.Catch(r.Log, "refresh", func() (err error) {
 					nodes, err = r.refreshCluster(ctx, id)

@@ -86,6 +86,9 @@ func (s *sampler) sampleClusters(ctx context.Context, round time.Time, interval 
 	if len(nodes) == 0 {
 		return err
 	}
+	if s.BeforeSampling != nil {
+		s.BeforeSampling(len(s.nodes))
+	}
 
 	errs := make([]error, len(clusters))
 	var wg panics.WaitGroup

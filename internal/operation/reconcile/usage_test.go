@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -49,15 +50,20 @@ func addUnreachableNodes(t *testing.T, s *store.Store, c fleet.Cluster, n int) {
 	account, err := s.CreateAccount(t.Context(), fleet.Account{Name: "manual", Provider: fleet.Manual})
 	must(t, err)
 	for i := range n {
-		server, err := s.AddServer(t.Context(), fleet.Server{
-			AccountID: account.ID, Provider: fleet.Manual, ProviderID: fmt.Sprint(i),
-			Name: fmt.Sprint("absent-", i), IPv4: fmt.Sprint("10.99.0.", i+1),
-		})
-		must(t, err)
-		_, err = s.Assign(t.Context(), server.ID, fleet.Assignment{ClusterID: c.ID, Role: fleet.Worker})
-		must(t, err)
-		must(t, s.SetState(t.Context(), server.ID, fleet.Known, fleet.Ready))
+		addUnreachableNode(t, s, account, i, fleet.Assignment{ClusterID: c.ID, Role: fleet.Worker})
 	}
+}
+
+func addUnreachableNode(t *testing.T, s *store.Store, account fleet.Account, i int, a fleet.Assignment) {
+	t.Helper()
+	server, err := s.AddServer(t.Context(), fleet.Server{
+		AccountID: account.ID, Provider: fleet.Manual, ProviderID: fmt.Sprint(i),
+		Name: fmt.Sprint("absent-", i), IPv4: fmt.Sprint("10.99.0.", i+1),
+	})
+	must(t, err)
+	_, err = s.Assign(t.Context(), server.ID, a)
+	must(t, err)
+	must(t, s.SetState(t.Context(), server.ID, fleet.Known, fleet.Ready))
 }
 
 func TestSamplingFollowsANodeThroughAnOutage(t *testing.T) {
@@ -73,14 +79,16 @@ func TestSamplingFollowsANodeThroughAnOutage(t *testing.T) {
 		l.Store.SetSampleInterval(time.Minute)
 		must(t, l.ListPods(t.Context()))
 		dials := l.dials.Load()
+		var announced atomic.Int64
+		l.BeforeSampling = func(nodes int) { announced.Store(int64(nodes)) }
 		startSampling(t, l.Reconciler)
 		sleepRounds(1)
 		both := clusterUsage(t, l.Store, c.ID)
 		if both.Unsampled != 0 || *both.CPU.Used <= 0 || *both.Disk.Used <= 0 || *both.Received <= 0 {
 			t.Errorf("with both nodes: %+v", both)
 		}
-		if n := l.dials.Load() - dials; n != 2 {
-			t.Errorf("two rounds opened %d connections to two nodes", n)
+		if n := l.dials.Load() - dials; n != 2 || announced.Load() != 2 {
+			t.Errorf("two rounds opened %d connections to two nodes, and announced %d", n, announced.Load())
 		}
 
 		worker := l.machine(t, "worker-1")

@@ -102,11 +102,12 @@ func peerFingerprint(s tls.ConnectionState) string {
 }
 
 func dialOptions(dial Dialer) []client.OptionFunc {
-	if dial == nil {
-		return nil
+	options := []grpc.DialOption{grpc.WithReadBufferSize(0)} // TLS has a buffer already
+	if dial != nil {
+		options = append(options, grpc.WithContextDialer(
+			func(ctx context.Context, addr string) (net.Conn, error) { return dial(ctx, "tcp", addr) }))
 	}
-	return []client.OptionFunc{client.WithGRPCDialOptions(grpc.WithContextDialer(
-		func(ctx context.Context, addr string) (net.Conn, error) { return dial(ctx, "tcp", addr) }))}
+	return []client.OptionFunc{client.WithGRPCDialOptions(options...)}
 }
 
 func (n *Node) Close() error { return n.c.Close() }

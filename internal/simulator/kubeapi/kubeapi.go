@@ -10,7 +10,7 @@
 // It runs no containers: pods only report that they run. Its only admission plugins are NamespaceLifecycle and NodeRestriction
 // for nodes. It has no custom resources. system:masters may do everything, nodes what kubelets do, and others what RBAC allows
 // them, with the built-in roles view, edit, admin and cluster-admin. Server-side apply merges without tracking field owners.
-// Responses are JSON even if the client prefers protobuf. It imports none of the manager's code.
+// Except for lists of pods, responses are JSON even if the client prefers protobuf. It imports none of the manager's code.
 package kubeapi
 
 import (

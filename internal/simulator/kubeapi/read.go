@@ -7,8 +7,12 @@ import (
 	"strconv"
 	"strings"
 
+	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/serializer/protobuf"
+	"k8s.io/client-go/kubernetes/scheme"
 )
 
 func (s *apiServer) serveGet(w http.ResponseWriter, q *request) error {
@@ -54,9 +58,25 @@ func (s *apiServer) serveList(w http.ResponseWriter, q *request) error {
 		}
 		page = append(page, e)
 	}
+	if preferred, _, _ := strings.Cut(q.http.Header.Get("Accept"), ","); preferred == protobufMediaType && q.res.kind == "Pod" {
+		return writeProtobufPods(w, page, meta)
+	}
 	writeBody(w, http.StatusOK, q.format.contentType(), q.encodeList(page, meta))
 
 	return nil
+}
+
+// writeProtobufPods encodes the longest lists as kube-apiserver does. As JSON, they cost clients several times as much.
+func writeProtobufPods(w http.ResponseWriter, page []*storedObject, meta metav1.ListMeta) error {
+	list := &corev1.PodList{TypeMeta: metav1.TypeMeta{Kind: "PodList", APIVersion: "v1"}, ListMeta: meta}
+	for _, e := range page {
+		list.Items = append(list.Items, *e.object.(*corev1.Pod))
+	}
+	body, err := runtime.Encode(protobuf.NewSerializer(scheme.Scheme, scheme.Scheme), list)
+	if err == nil {
+		writeBody(w, http.StatusOK, protobufMediaType, body)
+	}
+	return err
 }
 
 // continueToken marks where the next page begins.
@@ -90,7 +110,7 @@ const (
 	formatMetadata responseFormat = "PartialObjectMetadata"
 )
 
-// negotiateFormat reads the Accept header. Protobuf and CBOR requests get JSON, which every client also accepts.
+// negotiateFormat reads the Accept header. It considers only JSON, which every client accepts.
 func negotiateFormat(r *http.Request) responseFormat {
 	for accepted := range strings.SplitSeq(r.Header.Get("Accept"), ",") {
 		if !strings.HasPrefix(strings.TrimSpace(accepted), "application/json") {
