@@ -88,6 +88,11 @@ func (a *Asker) AskAboutBlockers(ctx context.Context, c *client.Client, blockers
 func (a *Asker) FollowUntilBlocked(ctx context.Context, c *client.Client, ids []string, follow FollowFunc) (blockers []client.Operation, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	check := make(chan struct{}, 1)
+	var caughtUp sync.Map // by operation ID: true if its stream has reached a question, or its end
+	isAheadOfStream := func(o client.Operation) bool {
+		reached, _ := caughtUp.Load(o.ID)
+		return o.State == client.Asking && slices.Contains(ids, o.ID) && reached != true
+	}
 	var checker sync.WaitGroup
 	checker.Go(func() {
 		var tick <-chan time.Time // starts with the first state, which follows the log so far
@@ -100,6 +105,9 @@ func (a *Asker) FollowUntilBlocked(ctx context.Context, c *client.Client, ids []
 			}
 			blockers, _ = listBlockers(ctx, c, ids) // follow reports an outage
 			blockers = slices.DeleteFunc(blockers, a.isAnnounced)
+			if slices.ContainsFunc(blockers, isAheadOfStream) { // interrupting now would hide its last lines and its state
+				blockers = nil
+			}
 			tick = time.After(personPollInterval)
 		}
 		cancel()
@@ -113,10 +121,14 @@ func (a *Asker) FollowUntilBlocked(ctx context.Context, c *client.Client, ids []
 		}
 	}
 	err = follow(ctx, func(e client.Event) {
-		if e.Operation == nil || e.Operation.Final() {
+		if e.Operation == nil {
 			return
 		}
-		if started.Do(requestCheck); e.Operation.State == client.Asking {
+		asks, ended := e.Operation.State == client.Asking, e.Operation.Final()
+		if caughtUp.Store(e.Operation.ID, asks || ended); ended {
+			return
+		}
+		if started.Do(requestCheck); asks {
 			requestCheck()
 		}
 	})
