@@ -252,7 +252,19 @@ func (p *groupPlan) toOrder() int {
 	if p.group.Hold.Paused {
 		return 0
 	}
-	return max(0, p.group.Count-len(p.staying))
+	missing := p.group.Count - len(p.staying)
+	if !p.confirmsSize() {
+		missing -= len(p.detached)
+		if slices.ContainsFunc(p.detached, func(d DetachedMember) bool { return d.Replaced }) {
+			missing++ // auto-repair may run one extra server
+		}
+	}
+	return max(0, missing)
+}
+
+// confirmsSize reports whether the request asks for a full pool. Otherwise, former members that are billed still count.
+func (p *groupPlan) confirmsSize() bool {
+	return p.request.Count != nil || p.request.Roll || p.resumes() || p.group.Count != p.old.Count
 }
 
 // describe returns the plan for people, with the request that says yes to it.

@@ -231,7 +231,7 @@ func (p *groupPlan) write(ctx context.Context, e *store.Edit, actor string, now 
 	g.Revision++
 	g.GroupProgress = fleet.GroupProgress{Added: slices.Clone(g.Added), Removals: slices.Clone(g.Removals), SetAt: now, Hold: g.Hold}
 	g.Deleting = p.deletes()
-	if p.monthly == (fleet.Price{}) { // only confirming the cost releases them
+	if p.monthly == (fleet.Price{}) || !p.confirmsSize() { // only confirming the size and its cost releases them
 		for _, d := range p.detached {
 			g.Detached = append(g.Detached, d.DetachedMember)
 		}

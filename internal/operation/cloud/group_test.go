@@ -73,6 +73,11 @@ func TestAGroupOrdersOnlyWhatWasAgreedAndAllowed(t *testing.T) {
 		l.must(l.Manager.Assign(ctx, "ada", "prod-worker-1", client.AssignmentChange{Cluster: new("")}))
 		l.pass(10 * time.Minute)
 		l.wantHold("prod-worker-1 left the pool but is still billed")
+		if plan := l.set(client.WorkerGroupChange{ReplaceAfter: "2h"}); plan.Order > 0 || plan.Change.Monthly != "" {
+			t.Errorf("an unrelated setting buys a successor: %q", plan.Does)
+		}
+		l.pass(10 * time.Minute)
+		l.wantHold("prod-worker-1 left the pool but is still billed")
 		_, err = l.Manager.SetWorkerGroup(limited, "ben", "prod", "", client.WorkerGroupChange{Count: new(5), GroupConsent: client.GroupConsent{Monthly: "999"}})
 		operationtest.WantError(t, "a successor, by the cluster's administrator", err, "requires the role", "")
 		l.WaitSuccess(t, l.Start(t, verb.Destroy, "prod-worker-1", `{"yes":true}`).ID)
