@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -51,7 +52,29 @@ func (p *Project) findOrdered(ctx context.Context, o fleet.ResourceOrder) (provi
 	if isOurs := p.hasClusterLabels(r, o.ClusterID) && r.Zone == o.Zone && !use.linkedElsewhere[keyOf(r)]; isOurs || err != nil {
 		return r, err
 	}
-	return r, fleet.Errorf(fleet.Refused, "account %s already has a %s", p.Account.Name, r.Title()).
+	return r, p.nameTakenError(ctx, r, o.ClusterID)
+}
+
+// nameTakenError says where a resource comes from and what uses it, so that the user can decide whether to delete it.
+func (p *Project) nameTakenError(ctx context.Context, r provider.Resource, clusterID string) error {
+	servers, err := p.store.Servers(ctx, store.ServerFilter{AccountID: p.Account.ID, WithoutFacts: true})
+	if err != nil {
+		return err
+	}
+	var attached []string
+	for _, s := range servers {
+		if slices.Contains(r.Targets, s.ProviderID) {
+			attached = append(attached, s.Name)
+		}
+	}
+	what := r.Title()
+	if owner := r.Labels[provider.ClusterLabel]; owner != "" && owner != clusterID {
+		what += ", created for another cluster"
+	}
+	if len(attached) > 0 {
+		what += "; attached servers: " + fleet.JoinTruncated(attached, 5)
+	}
+	return fleet.Errorf(fleet.Refused, "account %s already has a %s", p.Account.Name, what).
 		WithHint("the manager needs that name. Rename it at https://console.hetzner.cloud, or delete it if it is unused")
 }
 

@@ -201,3 +201,22 @@ func TestAClusterWithPublicAddressesAcceptsAnyServer(t *testing.T) {
 		}
 	})
 }
+
+func TestALeftOverNetworkNamesTheServersThatKeepIt(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l, _ := newHybridLab(t)
+		order := client.NewServers{
+			NewCluster: &client.NewCluster{Name: "prod"}, ControlPlanes: 1, Workers: 1, CreateNetwork: true,
+			Type: "cpx22", Locations: []string{"fsn1"},
+		}
+		l.create(order)
+		l.WaitSuccess(t, l.Start(t, verb.Leave, "prod-worker-1", `{"yes":true,"pods":"stop"}`).ID)
+		const down = `{"yes":true,"deleteRecord":true,"deleteLoadBalancers":true}`
+		l.WaitSuccess(t, l.Start(t, verb.DestroyCluster, "prod", down).ID)
+
+		_, err := l.Cloud.Quote(t.Context(), order)
+		operationtest.WantError(t, "the same cluster again", err,
+			"created for another cluster; attached servers: prod-worker-1", "Rename it")
+	})
+}
