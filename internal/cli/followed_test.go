@@ -3,7 +3,6 @@ package cli
 import (
 	"bytes"
 	"context"
-	"flag"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
@@ -68,17 +67,18 @@ func TestHintsAreFollowedAsWritten(t *testing.T) {
 	for _, file := range tables {
 		paragraphs = append(paragraphs, strings.Split(read(t, file), "\n\n")...)
 	}
-	p := newHintFollower(t)
+	p, ran := newHintFollower(t), 0
 	for _, paragraph := range paragraphs {
 		title, lines, _ := strings.Cut(strings.TrimSpace(paragraph), "\n")
 		t.Run(strings.TrimPrefix(title, "# "), func(t *testing.T) {
+			ran++
 			for line := range strings.Lines(lines) {
 				p.execLine(t, strings.TrimSpace(line))
 			}
 		})
 	}
 
-	if t.Failed() || strings.Contains(flag.Lookup("test.run").Value.String(), "/") {
+	if t.Failed() || ran < len(paragraphs) { // -run has selected some
 		return
 	}
 	for _, s := range hints {
