@@ -13,7 +13,7 @@ import (
 const (
 	outageGroup   = "outage" // a cluster has one outage at a time, whatever its reason
 	impactDown    = "is down"
-	outageMeaning = "Existing pods keep running, but no pods are scheduled or replaced."
+	outageMeaning = "Pods keep running on nodes that are up, but no pods are scheduled or replaced."
 )
 
 // outageCause returns why the cluster is down, and whether it is. A cluster that is down as planned has no cause.

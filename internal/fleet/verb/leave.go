@@ -13,7 +13,8 @@ var Leave = Verb{
 		"If the cluster endpoint points to this node, it moves to another control plane.",
 		"A permanently lost server is not contacted: it is only removed from etcd, Kubernetes and the cluster's records.",
 	},
-	Loses: "all node data: local pod data, images, logs, and on a control plane its copy of etcd. User volumes, swap and machine.disks partitions are kept.",
+	Loses: "all node data: local pod data, images, logs, and on a control plane its copy of etcd. " +
+		"User volumes, swap and machine.disks partitions are kept. A lost server's disk is not wiped.",
 	Guards: []string{
 		downtimeGuards[0],
 		"You cannot remove the last control plane, or one that etcd needs for quorum.",

@@ -140,6 +140,18 @@ func checkLostNodeLeaves(t *testing.T, l *operationtest.Lab, name string) {
 	l.Machine(t, name).CutPower()
 	_, err = l.Ops.Start(t.Context(), "test", verb.Leave.Kind, name, nil)
 	operationtest.WantError(t, "one that does not answer", err, "cannot ask Talos on "+name+" to leave", "talos-manager server leave "+name+" --lost")
+
+	off := l.Server(t, name)
+	err = l.Store.SetProviderStatus(t.Context(), off.ID, off.Name, "off", fleet.PowerOff, false, l.Ops.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = l.Ops.Start(t.Context(), "test", verb.Leave.Kind, name, nil)
+	operationtest.WantError(t, "one that is off", err, "it is powered off", "server poweron "+name)
+	preview, err := l.Ops.Preview(t.Context(), verb.Leave.Kind, name, []byte(lost))
+	if err != nil || !strings.Contains(preview.Question.Text, "Keep it powered off") {
+		t.Errorf("the prompt ignores that it is off: %q, %v", preview.Question.Text, err)
+	}
 	l.LeaveAndVerify(t, "test", name, lost)
 	if s, err := l.Store.Server(t.Context(), name); err != nil || !strings.Contains(s.StateReason, "It was lost as a node") {
 		t.Errorf("nobody says what is still on it: %q, %v", s.StateReason, err)

@@ -7,7 +7,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/etcd"
-	"github.com/talos-manager/talos-manager/internal/remote/talos"
 )
 
 // waitUntilKnownDead waits until neither Kubernetes nor etcd considers a lost node alive. The manager may be the only one that
@@ -33,8 +32,7 @@ func (o *Operations) checkLostFlag(ctx context.Context, s fleet.Server, declared
 		}
 		return fleet.Errorf(fleet.Refused, "server %s is not lost: its Talos API responds", s.Name).WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("%s", gracefulHint)
 	case !declaredLost && bootErr != nil:
-		return fleet.Errorf(fleet.Refused, "cannot ask Talos on %s to leave: %s", s.Name, talos.ErrorText(bootErr)).
-			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("%s. %s", hardRebootHint(s), lostHint)
+		return cannotAskTalos(s, "leave", bootErr).WithHint("%s. %s", hardRebootHint(s), lostHint)
 	}
 	return nil
 }
@@ -55,6 +53,9 @@ func lostServerWarning(s fleet.Server) string {
 		text += "It must never boot from its disks again: it has the old etcd data."
 	} else {
 		text += "If it comes back, it rejoins the cluster."
+	}
+	if s.Power == fleet.PowerOff {
+		return text + " Keep it powered off."
 	}
 	if s.Provider != fleet.Manual {
 		text += fmt.Sprintf(" To be safe, power it off first: %s.", fleet.Command("server power", s.Ref(), "off"))

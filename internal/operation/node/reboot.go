@@ -64,8 +64,17 @@ func (o *Operations) checkReboot(ctx context.Context, req rebootRequest) error {
 
 // talosUnreachableError returns the refusal to reboot an unreachable node through Talos, with a hint on how to force it.
 func talosUnreachableError(s fleet.Server, err error) error {
-	return fleet.Errorf(fleet.Refused, "cannot ask Talos on %s to reboot: %s", s.Name, talos.ErrorText(err)).
-		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("%s", hardRebootHint(s))
+	return cannotAskTalos(s, "reboot", err).WithHint("%s", hardRebootHint(s))
+}
+
+// cannotAskTalos returns the refusal of an action that needs the Talos API, which has failed with err.
+func cannotAskTalos(s fleet.Server, action string, err error) *fleet.Error {
+	why := talos.ErrorText(err)
+	if s.Power == fleet.PowerOff {
+		why = "it is powered off"
+	}
+	return fleet.Errorf(fleet.Refused, "cannot ask Talos on %s to %s: %s", s.Name, action, why).
+		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()})
 }
 
 // hardRebootHint explains how to reboot a server that does not answer.
@@ -75,6 +84,8 @@ func hardRebootHint(s fleet.Server) fleet.Advice {
 		return fleet.Advicef("it was declared lost, so keep it powered off")
 	case s.Provider == fleet.Manual:
 		return fleet.Advicef("reboot it manually")
+	case s.Power == fleet.PowerOff:
+		return fleet.Advicef("power it on: %s", fleet.Command("server power", s.Ref(), "on"))
 	}
 	return fleet.Advicef("reboot it through its provider: %s", fleet.Command("server reboot", s.Ref(), "--hard"))
 }

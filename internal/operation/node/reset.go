@@ -8,7 +8,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation"
-	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -57,8 +56,7 @@ func (o *Operations) checkReset(ctx context.Context, req resetRequest) error {
 	}
 	_, unreachableErr := o.BootID(ctx, s)
 	if unreachableErr != nil {
-		unreachableErr = fleet.Errorf(fleet.Refused, "cannot ask Talos on %s to reset: %s", s.Name, talos.ErrorText(unreachableErr)).
-			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("%s", hardRebootHint(s))
+		unreachableErr = cannotAskTalos(s, "reset", unreachableErr).WithHint("%s", hardRebootHint(s))
 	}
 	if err := o.checkWipe(ctx, req.Request, unreachableErr); err != nil {
 		return err

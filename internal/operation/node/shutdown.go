@@ -39,8 +39,8 @@ func (o *Operations) checkShutdown(ctx context.Context, req shutdownRequest) err
 		return checkIsKubernetesNode(ctx, req.Request)
 	}
 	if _, err := o.BootID(ctx, req.Server); err != nil {
-		return fleet.Errorf(fleet.Refused, "cannot ask Talos on %s to shut down: %s", req.Server.Name, talos.ErrorText(err)).
-			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: req.Server.Address()}).WithHint("check the node: %s", fleet.Command("cluster health", req.Cluster.Name))
+		return cannotAskTalos(req.Server, "shut down", err).
+			WithHint("check the node: %s", fleet.Command("cluster health", req.Cluster.Name))
 	}
 	if req.Options.LoseQuorum {
 		return nil
