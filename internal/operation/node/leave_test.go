@@ -149,8 +149,10 @@ func checkLostNodeLeaves(t *testing.T, l *operationtest.Lab, name string) {
 	_, err = l.Ops.Start(t.Context(), "test", verb.Leave.Kind, name, nil)
 	operationtest.WantError(t, "one that is off", err, "it is powered off", "server poweron "+name)
 	preview, err := l.Ops.Preview(t.Context(), verb.Leave.Kind, name, []byte(lost))
-	if err != nil || !strings.Contains(preview.Question.Text, "Keep it powered off") {
-		t.Errorf("the prompt ignores that it is off: %q, %v", preview.Question.Text, err)
+	for _, want := range []string{"Keep it powered off", "local volumes do not move"} {
+		if err != nil || !strings.Contains(preview.Question.Text, want) {
+			t.Errorf("the prompt lacks %q: %q, %v", want, preview.Question.Text, err)
+		}
 	}
 	l.LeaveAndVerify(t, "test", name, lost)
 	if s, err := l.Store.Server(t.Context(), name); err != nil || !strings.Contains(s.StateReason, "It was lost as a node") {

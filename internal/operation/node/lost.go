@@ -49,6 +49,7 @@ func (o *Operations) checkStillLost(ctx context.Context, req operation.Request) 
 // lostServerWarning describes the risks of removing a server without contacting it.
 func lostServerWarning(s fleet.Server) string {
 	text := "Its Talos API is unreachable, so nothing on it is deleted. If it is still running, so are its pods, while Kubernetes starts them on other nodes: both may write to the same data. "
+	text += "Its local volumes do not move: their pods stay Pending until you delete the claims. "
 	if s.Assignment.Role == fleet.ControlPlane {
 		text += "It must never boot from its disks again: it has the old etcd data."
 	} else {
