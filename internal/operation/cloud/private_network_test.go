@@ -220,3 +220,36 @@ func TestALeftOverNetworkNamesTheServersThatKeepIt(t *testing.T) {
 			"created for another cluster; attached servers: prod-worker-1", "Rename it")
 	})
 }
+
+func TestAKeptServerIsNoWayIntoThePrivateNetwork(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l, _ := newHybridLab(t)
+		prod := &client.NewCluster{Name: "prod", Firewall: true}
+		l.create(client.NewServers{NewCluster: prod, ControlPlanes: 1, Workers: 1, CreateNetwork: true})
+		const name, options = "prod-worker-1", `{"yes":true,"pods":"stop"}`
+		leave := func() {
+			t.Helper()
+			op := l.WaitSuccess(t, l.Start(t, verb.Leave, name, options).ID)
+			l.WantLog(t, op, "stays in the cluster's private network")
+			for range 3 {
+				l.must(nil, l.Reconciler.Firewalls.KeepProviderFirewalls(t.Context()))
+				time.Sleep(60 * l.WorldSecond())
+			}
+			if l.Sim.Reach(netip.MustParseAddr("192.0.2.99"), l.Machine(t, name), world.TCP, 50000) {
+				t.Fatal("anyone can configure the wiped server")
+			}
+		}
+
+		leave()
+		l.Assign(t, name, l.ClusterRecord(t))
+		op, err := l.InstallOps.Install(t.Context(), "test", name, install.Options{DiskPolicy: fleet.WipeAll})
+		l.must(nil, err)
+		l.WaitSuccess(t, op.ID)
+		leave()
+		l.WaitSuccess(t, l.Start(t, verb.DestroyCluster, "prod", `{"yes":true,"deleteRecord":true}`).ID)
+		if left, err := l.api.Firewall.All(t.Context()); len(left) > 0 || err != nil {
+			t.Errorf("%d firewalls outlive the cluster: %v", len(left), err)
+		}
+	})
+}

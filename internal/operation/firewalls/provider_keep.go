@@ -42,7 +42,11 @@ func (o *Operations) KeepProviderFirewalls(ctx context.Context) error {
 		for _, f := range records {
 			switch {
 			case !members[f.ServerID]:
-				former = append(former, f)
+				if keeps, err := o.guardsPrivateNetwork(ctx, f); err != nil {
+					return err
+				} else if !keeps {
+					former = append(former, f)
+				}
 			case f.Change != nil:
 				unfinished = append(unfinished, f)
 			case f.Hash != "":
@@ -53,6 +57,25 @@ func (o *Operations) KeepProviderFirewalls(ctx context.Context) error {
 
 	errs := []error{o.RestoreProviderFirewalls(ctx, former), o.takeBackProviderFirewalls(ctx, unfinished), o.checkDueFirewalls(ctx, settled)}
 	return errors.Join(slices.DeleteFunc(errs, func(err error) bool { return isPause(err) || fleet.KindOf(err) == fleet.Conflict })...)
+}
+
+// guardsPrivateNetwork reports whether a former member must keep its rules. A wiped server stays attached to the
+// cluster's network, and accepts a machine config from anyone. Only servers that the manager created keep them: the
+// owners of others expect their own rules back.
+func (o *Operations) guardsPrivateNetwork(ctx context.Context, f store.ProviderFirewall) (bool, error) {
+	if isSettled := f.Hash != "" && f.Change == nil; !isSettled {
+		return false, nil
+	}
+	c, err := o.Store.Cluster(ctx, f.ClusterID)
+	if fleet.KindOf(err) == fleet.NotFound {
+		return false, nil
+	}
+	if err != nil || c.Cloud.Network.ID == "" {
+		return false, err
+	}
+	idle := store.ServerFilter{IDs: []string{f.ServerID}, Ordered: true, States: []fleet.State{fleet.Known}}
+	n, err := o.Store.CountServers(ctx, idle)
+	return n > 0, err
 }
 
 // firewallMemberIDs returns the IDs of a cluster's members. It renders no config, and finds none in a cluster that is gone.
