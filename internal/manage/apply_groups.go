@@ -71,7 +71,7 @@ func (a *applier) stageGroup(ctx context.Context, doc fleetfile.WorkerGroup) (id
 		return "", err
 	}
 	sameServers := r.Count == nil && r.Type == old.Type && slices.Equal(r.Locations, old.Locations)
-	if exists && sameServers && r.ReplaceAfter == replaceAfterText(old.ReplaceAfter) && !setsNodeSettings(r) {
+	if exists && sameServers && r.ReplaceAfter == replaceAfterText(old.ReplaceAfter) && !SetsNodeSettings(r) {
 		return old.ID, a.claimGroup(doc.Name, old)
 	}
 	if !exists && doc.Count > 0 {

@@ -35,8 +35,10 @@ type groupPlan struct {
 	volumesErr     error
 	purchase       *Purchase // its next server, if the change orders one or chooses another type or location
 	detached       []DetachedMember
+	justLeft       []GroupMember // the detached members that the pool's loop has not noticed yet
 	resume         resumePlan    // zero unless the change resumes a paused pool
 	rolled         []GroupMember // staying members whose replacement needs consent
+	largerType     string        // of a rolled member, if it has more CPU or memory than its successor
 	current        fleet.Price   // like monthly, but with each member at its own type
 
 	records *store.Records
@@ -67,13 +69,7 @@ func (m *Manager) planGroup(
 		if p.detached, err = LoadDetachedMembers(ctx, m.Store, old); err != nil {
 			return nil, err
 		}
-		for _, member := range members {
-			if member.isRefused() {
-				p.refused = append(p.refused, member)
-			} else if member.State != client.MemberLeaving {
-				p.staying = append(p.staying, member)
-			}
-		}
+		p.sortMembers(members)
 	}
 	if r.End {
 		return p, nil
@@ -110,6 +106,20 @@ func (m *Manager) planGroup(
 	return p, m.planPrice(ctx, p, account)
 }
 
+func (p *groupPlan) sortMembers(members []GroupMember) {
+	for _, m := range members {
+		switch {
+		case m.isRefused():
+			p.refused = append(p.refused, m)
+		case m.State != client.MemberLeaving:
+			p.staying = append(p.staying, m)
+		case m.HasLeft && m.Order.ID != "" && !p.old.IsRemoving(m.ID):
+			p.justLeft = append(p.justLeft, m)
+			p.detached = append(p.detached, DetachedMember{fleet.DetachedMember{OrderID: m.ID}, m.Name})
+		}
+	}
+}
+
 func (p *groupPlan) title() string { return "node pool " + p.group.Name + " of " + p.cluster.Name }
 
 // checkSoleAction checks that a request to end, delete or pause a pool names an existing one, and changes nothing else.
@@ -118,7 +128,7 @@ func checkSoleAction(c fleet.Cluster, g fleet.WorkerGroup, r client.WorkerGroupC
 	if r.Delete { // its preview fills in both
 		changesSize = r.Count != nil && *r.Count != 0
 	}
-	changesSettings := len(r.Add)+len(r.Locations) > 0 || r.Type+r.ReplaceAfter != "" || r.Roll || setsNodeSettings(r)
+	changesSettings := len(r.Add)+len(r.Locations) > 0 || r.Type+r.ReplaceAfter != "" || r.Roll || SetsNodeSettings(r)
 	switch actions := len(lists.Filter([]bool{r.End, r.Delete, r.Pause, r.CancelRoll}, func(set bool) bool { return set })); {
 	case actions == 0:
 	case g.ID == "":

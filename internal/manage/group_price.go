@@ -42,6 +42,7 @@ func (m *Manager) planPrice(ctx context.Context, p *groupPlan, account fleet.Acc
 	if err := p.checkVolumesCanFollow(ctx, driver); err != nil {
 		return err
 	}
+	p.largerType = p.findLargerType(catalog)
 	needsConsent := isOtherOffer || grows || each.Exceeds(g.Agreed) || len(p.detached) > 0
 	if g.Count > 0 && needsConsent && !g.Hold.Paused {
 		g.Agreed = each

@@ -55,6 +55,17 @@ func (p *groupPlan) checkVolumesCanFollow(ctx context.Context, driver provider.D
 	return err
 }
 
+func (p *groupPlan) findLargerType(catalog provider.Catalog) string {
+	next, _ := catalog.FindType(p.group.Type) // planPrice has checked it
+	for _, m := range p.rolled {
+		old, _ := catalog.FindType(m.serverType()) // zero if it is no longer sold
+		if old.Cores > next.Cores || old.MemoryGB > next.MemoryGB {
+			return old.Name
+		}
+	}
+	return ""
+}
+
 // isRolling reports whether the roll will remove one of the staying members.
 func (p *groupPlan) isRolling() bool {
 	return slices.ContainsFunc(p.staying, func(m GroupMember) bool { return p.group.Roll.Includes(m.ID) })
@@ -91,6 +102,10 @@ func (p *groupPlan) describeRoll() (all []string) {
 		all = append(all, "Members are replaced one at a time. Each new node is Ready before an old one is drained.")
 	case p.request.Roll:
 		all = append(all, "It has no members to replace.")
+	}
+	if p.largerType != "" {
+		all = append(all, p.group.Type+" is smaller than "+p.largerType+". Pods that no longer fit stay Pending, "+
+			"and the roll does not stop for them. Check their requests first.")
 	}
 	for _, m := range p.staying {
 		if p.request.Roll && m.Order.ID == "" {

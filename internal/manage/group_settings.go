@@ -52,7 +52,8 @@ func parsePoolTaints(texts []string) (taints []fleet.Taint, err error) {
 	return fleet.UniqueTaints(taints), nil
 }
 
-func setsNodeSettings(r client.WorkerGroupChange) bool {
+// SetsNodeSettings reports whether a change sets a pool's config, schematic, labels or taints.
+func SetsNodeSettings(r client.WorkerGroupChange) bool {
 	return r.Config != nil || r.Schematic != nil || r.Labels != nil || r.Taints != nil
 }
 

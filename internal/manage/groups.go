@@ -236,6 +236,11 @@ func (p *groupPlan) write(ctx context.Context, e *store.Edit, actor string, now 
 			g.Detached = append(g.Detached, d.DetachedMember)
 		}
 	}
+	for _, m := range p.justLeft {
+		if err := e.SetOrderGroup(ctx, m.ID, g.ID, ""); err != nil {
+			return err
+		}
+	}
 	for _, order := range p.resume.readopted {
 		if err := e.ReplaceOrder(ctx, order); err != nil {
 			return err

@@ -61,7 +61,8 @@ func TestARollReplacesOneMemberAtATimeDespiteCrashes(t *testing.T) {
 		plan := l.set(client.WorkerGroupChange{
 			Roll: true, Type: "cpx22", Config: new("tuned"), Taints: &[]string{"dedicated=db:NoSchedule"},
 		})
-		l.wantPlan(plan, "lost with prod-worker-2", "old is not replaced", "one extra server during the roll")
+		l.wantPlan(plan, "lost with prod-worker-2", "old is not replaced", "one extra server during the roll",
+			"cpx22 is smaller than cpx32")
 		defer l.watchRoll(2)()
 		first, err := l.Manager.Renderer.FirstConfig(ctx, l.Server(t, "prod-worker-1"), "")
 		if err != nil || !machineconfig.HasStartupTaint(first) {

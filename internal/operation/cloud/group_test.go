@@ -101,6 +101,23 @@ func TestAGroupOrdersOnlyWhatWasAgreedAndAllowed(t *testing.T) {
 	})
 }
 
+func TestAPoolChangeNoticesAMemberThatHasJustLeft(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		l := newRunningGroupLab(t, workflow.Options{})
+		l.set(groupOf(1))
+		l.settle("1 of 1")
+		l.WaitSuccess(t, l.Start(t, verb.Leave, "prod-worker-1", `{"yes":true,"pods":"stop"}`).ID)
+
+		plan, err := l.Manager.PreviewWorkerGroup(t.Context(), "prod", "", client.WorkerGroupChange{ReplaceAfter: "2h"})
+		if err != nil || plan.Order > 0 {
+			t.Errorf("an unrelated setting announces an order: %q, %v", plan.Does, err)
+		}
+		l.wantPlan(l.set(client.WorkerGroupChange{Count: new(1)}), "It orders 1", "prod-worker-1 has left the pool")
+		l.settle("1 of 1")
+		l.wantLedger("1 2")
+	})
+}
+
 // racingHooks runs race between the first plan of a change and its write.
 type racingHooks struct {
 	manage.Hooks

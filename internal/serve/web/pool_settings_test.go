@@ -5,6 +5,9 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/store"
 )
 
 func TestThePoolFormChangesSettingsAndControlsARoll(t *testing.T) {
@@ -38,4 +41,23 @@ func TestThePoolFormLimitsTheWorkersThatItOffers(t *testing.T) {
 	if n := strings.Count(p.source, `name="add"`); n != 100 {
 		t.Errorf("the form offers %d workers, want 100", n)
 	}
+}
+
+func TestEditingLabelsBuysNoSuccessorForADetachedMember(t *testing.T) {
+	t.Parallel()
+	l, ctx := newLabWithNodes(t, "control-plane-1", "worker-1"), t.Context()
+	l.markOrdered(t, "worker-1")
+	orders, err := l.store.Orders(ctx, store.OrderFilter{})
+	must(t, err)
+	kept := orders[0]
+	pool := fleet.WorkerGroup{ID: fleet.NewID(), ClusterID: kept.ClusterID, AccountID: kept.AccountID, Name: "worker"}
+	pool.GroupSpec = fleet.GroupSpec{Type: "cpx32", Locations: []string{"fsn1"}, Count: 1}
+	pool.Detached = []fleet.DetachedMember{{OrderID: kept.ID}}
+	pool.Hold = fleet.GroupHold{Reason: "worker-1 left the pool", NeedsPerson: true}
+	must(t, l.store.Edit(ctx, "store a pool", nil, func(e *store.Edit) error { return e.CreateWorkerGroup(ctx, pool) }))
+
+	form := "/clusters/" + pool.ClusterID + "/workers"
+	p := l.get(t, form, http.StatusOK)
+	l.submit(t, p, form, nil, http.StatusOK).assertText(t, "It orders 1")
+	l.submit(t, p, form, oneValue("labels", "tier=db"), http.StatusOK).assertNoText(t, "It orders")
 }

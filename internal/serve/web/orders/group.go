@@ -16,6 +16,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/field"
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
+	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
 	"github.com/talos-manager/talos-manager/internal/operation/cloud"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
@@ -222,11 +223,12 @@ func (s *Site) planGroup(ctx context.Context, c fleet.Cluster, form url.Values) 
 	if err != nil {
 		return client.WorkerGroupPlan{}, err
 	}
+	liftsHold := g.NeedsPerson && !manage.SetsNodeSettings(change)
 	switch {
 	case change.Count != nil || change.End || change.Delete || change.Pause || change.CancelRoll:
 	case len(g.Replacing) > 0 && len(change.Remove) > 0: // the roll orders another server
 		change.Count = new(g.Count + len(change.Add))
-	case g.NeedsPerson || g.Paused: // repeating the count resumes a pool, and confirms its cost
+	case liftsHold || g.Paused: // repeating the count resumes a pool, and confirms its cost
 		change.Count = new(max(0, g.Count+len(change.Add)-len(change.Remove)))
 	}
 	plan, err := s.Manager.PreviewWorkerGroup(ctx, c.ID, name, change)
