@@ -17,7 +17,7 @@ var labels = func() *strings.Replacer {
 		"No answer", "Unreachable", "Switching", "Changing power state", "Recovering etcd", "Restoring etcd",
 		"Rotating the certificate authorities", "Rotating CA", "Asking for approval", "Requesting approval",
 		"Replacing a dead worker", "Auto-repairing", "Taking back the config", "Reverting the config",
-		"Wiping and taking out", "Wiping and detaching", "Renewing etcd", "Rebuilding etcd member",
+		"Wiping and taking out", "Removing", "Renewing etcd", "Rebuilding etcd member",
 	}
 	for _, v := range verb.All() {
 		pairs = append([]string{stoppedWord(v.Kind), fleet.Capitalize(v.Noun) + " failed"}, pairs...) // the first match wins

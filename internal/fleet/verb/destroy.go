@@ -93,6 +93,6 @@ type DestroyClusterOptions struct {
 	Wipe         bool `json:"wipe,omitempty" doc:"reset and unassign the servers that the manager did not create; they are still billed" label:"Wipe other servers" hint:"Servers that the manager did not create are reset and unassigned. They are still billed." page:"main" loses:"The Talos volumes of the servers that the manager did not create."`
 	DeleteRecord bool `json:"deleteRecord,omitempty" doc:"also delete the cluster record, with its secrets and patches" label:"Delete cluster record" hint:"Backup files are kept." page:"main" loses:"The cluster's secrets, patches and stored etcd snapshots."`
 
-	DeleteLoadBalancers bool `json:"deleteLoadBalancers,omitempty" doc:"also delete the load balancers of Services, and the API load balancer and network that the manager created" label:"Delete load balancers and network" hint:"Only resources created by the manager or a Service." loses:"The load balancers and their IP addresses."`
+	DeleteLoadBalancers bool `json:"deleteLoadBalancers,omitempty" doc:"also delete the load balancers of Services, and the API load balancer and network that the manager created" label:"Delete load balancers and network" hint:"Only resources created by the manager or a Service." page:"main" loses:"The load balancers and their IP addresses."`
 	DeleteVolumes       bool `json:"deleteVolumes,omitempty" doc:"also delete the cluster's CSI volumes; requires a global administrator" label:"Delete volumes" hint:"Requires a global administrator." loses:"All data on the cluster's CSI volumes."`
 }

@@ -4,7 +4,7 @@ import "time"
 
 // Leave wipes a node and removes it from its cluster, which frees the server.
 var Leave = Verb{
-	Kind: "server.leave", Title: "Wipe and detach", ProgressTitle: "Wiping and taking out", Noun: "removal", StopsNode: true, Wipes: true, NodesOnly: true,
+	Kind: "server.leave", Title: "Remove", ProgressTitle: "Wiping and taking out", Noun: "removal", StopsNode: true, Wipes: true, NodesOnly: true,
 	Short:   "Wipe nodes and detach them from their cluster; you keep the servers",
 	Options: LeaveOptions{},
 	Does: []string{

@@ -56,6 +56,15 @@ func (q overviewQuery) pageURL(n int) string {
 	return page.UsageHistory{Range: q.Range}.Address(q.withoutRange()) + "#cluster-nodes"
 }
 
+// refreshURL queries the nodes, and keeps the view.
+func (q overviewQuery) refreshURL() string {
+	address := page.UsageHistory{Range: q.Range}.Address(q.withoutRange())
+	if address == q.Path {
+		return address + "?ask=now"
+	}
+	return address + "&ask=now"
+}
+
 // sortURL sorts by column, or reverses the order. Columns of usage start with the busiest node.
 func (q overviewQuery) sortURL(column string) string {
 	isUsage := slices.Contains([]string{"pods", "cpu", "memory", "disk"}, column)

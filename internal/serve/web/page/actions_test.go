@@ -88,3 +88,12 @@ func TestALoadBalancerIsOfferedUntilItIsTheEndpoint(t *testing.T) {
 		}
 	}
 }
+
+func TestAnAddonRemedyOpensItsChange(t *testing.T) {
+	for _, action := range []string{"upgrade", "remove"} {
+		got := remedyPage(fleet.Command("addon "+action, "prod", "hccm")).Value
+		if want := "/clusters/prod/addons/change?do=" + action + "&name=hccm"; got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
