@@ -63,7 +63,7 @@ func TestTheNodeTableSortsAllNodesByEachColumn(t *testing.T) {
 	p.assertText(t, "10.0.0.30 db v1.13.9 kubelet v1.36.2 45 d 0 75 % 12 % 12 %", "Monthly cost 78.00 EUR", "1–25 of 30")
 	for text, want := range map[string]string{
 		"Next": "?page=2&sort=-cpu&range=24h", "CPU": "?sort=cpu&range=24h", "Pods": "?sort=-pods", "30 days": "?sort=-cpu&range=30d",
-		"Refresh": "?sort=-cpu&range=24h&ask=now",
+		"Refresh": "?ask=now&sort=-cpu&range=24h",
 	} {
 		if got := p.linkWithText(t, text); !strings.Contains(got, want) {
 			t.Errorf("%s leads to %s, want %s", text, got, want)

@@ -20,10 +20,6 @@ import (
 
 func addonsURL(cluster string) string { return "/clusters/" + url.PathEscape(cluster) + "/addons" }
 
-func addonChangeURL(cluster, action, name string) string {
-	return page.WithQuery(addonsURL(cluster)+"/change", url.Values{"do": {action}, "name": {name}})
-}
-
 // readAddonChange reads a change without its consent.
 func readAddonChange(fields url.Values) (name string, change client.AddonChange) {
 	text := func(name string) string { return strings.TrimSpace(fields.Get(name)) }
@@ -92,7 +88,7 @@ func (s *Site) LoadAddonChangePage(r *http.Request) (page.View, error) {
 		}
 	}
 	v := actionView(c, form, addonChangePage(form, d), d.command(c.Name))
-	v.Address = addonChangeURL(c.ID, d.Action, d.Addon.Name)
+	v.Address = page.AddonChangeURL(c.ID, d.Action, d.Addon.Name)
 	return v, nil
 }
 
@@ -107,7 +103,7 @@ func (s *Site) ChangeAddon(w http.ResponseWriter, r *http.Request) error {
 	cluster := r.PathValue("ref")
 	name, change := readAddonChange(r.PostForm)
 	if change.Plan = r.PostFormValue("plan"); change.Plan == "" || r.PostForm.Has("preview") {
-		return s.RedirectToPreview(w, r, addonChangeURL(cluster, change.Action, name), s.LoadAddonChangePage)
+		return s.RedirectToPreview(w, r, page.AddonChangeURL(cluster, change.Action, name), s.LoadAddonChangePage)
 	}
 	op, err := s.saveAddon(r.Context(), cluster, name, change, consent)
 	switch {

@@ -40,15 +40,17 @@ func parseOverviewQuery(r *http.Request, path string) overviewQuery {
 func (q overviewQuery) column() string { return strings.TrimPrefix(q.Sort, "-") }
 
 // withoutRange returns the address to which the charts add their range.
-func (q overviewQuery) withoutRange() string {
-	values := url.Values{}
+func (q overviewQuery) withoutRange() string { return q.withOrder(url.Values{}) }
+
+// withOrder returns the address with values, the sort order and the page number.
+func (q overviewQuery) withOrder(values url.Values) string {
 	if q.Sort != "" {
 		values.Set("sort", q.Sort)
 	}
 	if q.Page > 1 {
 		values.Set("page", strconv.Itoa(q.Page))
 	}
-	return strings.TrimSuffix(q.Path+"?"+values.Encode(), "?")
+	return page.WithQuery(q.Path, values)
 }
 
 func (q overviewQuery) pageURL(n int) string {
@@ -58,11 +60,7 @@ func (q overviewQuery) pageURL(n int) string {
 
 // refreshURL queries the nodes, and keeps the view.
 func (q overviewQuery) refreshURL() string {
-	address := page.UsageHistory{Range: q.Range}.Address(q.withoutRange())
-	if address == q.Path {
-		return address + "?ask=now"
-	}
-	return address + "&ask=now"
+	return page.UsageHistory{Range: q.Range}.Address(q.withOrder(url.Values{"ask": {"now"}}))
 }
 
 // sortURL sorts by column, or reverses the order. Columns of usage start with the busiest node.

@@ -100,6 +100,11 @@ func ActionURL(v verb.Verb, ref string, options url.Values) string {
 	return WithQuery("/"+string(v.Target())+"s/"+url.PathEscape(ref)+"/"+v.Path(), options)
 }
 
+// AddonChangeURL returns the page that previews an action on an add-on.
+func AddonChangeURL(cluster, action, name string) string {
+	return WithQuery("/clusters/"+url.PathEscape(cluster)+"/addons/change", url.Values{"do": {action}, "name": {name}})
+}
+
 // WithQuery returns path with the query, if it has any values.
 func WithQuery(path string, query url.Values) string {
 	return strings.TrimSuffix(path+"?"+query.Encode(), "?")

@@ -131,15 +131,6 @@ func remedyButton(remedy fleet.Remedy) Option {
 	return remedyPage(remedy)
 }
 
-func addonRemedyPage(remedy fleet.Remedy) Option {
-	tab, action := "/clusters/"+remedy.Target+"/addons", strings.TrimPrefix(remedy.Action, "addon ")
-	if len(remedy.Args) == 0 {
-		return Option{tab, "View add-ons"}
-	}
-	change := url.Values{"do": {action}, "name": remedy.Args[:1]}
-	return Option{WithQuery(tab+"/change", change), fleet.Capitalize(action) + " " + remedy.Args[0] + "…"}
-}
-
 // remedyPage returns the link for a remedy that is not an action of one server or cluster.
 func remedyPage(remedy fleet.Remedy) Option {
 	server, cluster := "/servers/"+remedy.Target, "/clusters/"+remedy.Target
@@ -169,7 +160,11 @@ func remedyPage(remedy fleet.Remedy) Option {
 	case "etcd status", "etcd members", "etcd alarms", "etcd remove":
 		return Option{cluster + "/settings#cluster-etcd", "View etcd members"}
 	case "addon list", "addon install", "addon upgrade", "addon remove", "addon detach":
-		return addonRemedyPage(remedy)
+		if len(remedy.Args) == 0 {
+			return Option{cluster + "/addons", "View add-ons"}
+		}
+		action, name := strings.TrimPrefix(remedy.Action, "addon "), remedy.Args[0]
+		return Option{AddonChangeURL(remedy.Target, action, name), fleet.Capitalize(action) + " " + name + "…"}
 	case "cluster firewall":
 		return firewallRemedyPage(remedy)
 	case "cluster backup plan", "cluster backup list":
