@@ -4,12 +4,12 @@ jobs = lint qemu general race lifecycle
 all: $(jobs)
 
 # In a whole run, no test starts until everything is compiled: compilers starve tests that have real-time limits.
-# Emulated machines and the race detector are slow even on a core of their own, so they take turns at one.
-# The lifecycle test runs four managers and their simulators, so it waits for the other tests with such limits.
+# So would other jobs: a probe of a simulated node has 3 seconds. The general job and the lifecycle test therefore
+# get two cores each. Between them, emulated machines and the race detector get one each.
 ifeq ($(MAKECMDGOALS),)
-qemu general race: tools compile-race
-race: qemu
-lifecycle: general race
+general: tools compile-race
+qemu race: general
+lifecycle: qemu race
 endif
 
 SHELL := bash
@@ -31,8 +31,7 @@ raced = $(shell jq -r '."race-packages" + ."race-tests" | keys[]' bin/test-plan.
 
 # As root, Chromium raises the priority of its threads, which starves the other tests.
 keep_priority := setpriv --bounding-set=-sys_nice --inh-caps=-sys_nice
-niceness = 0
-run = time $(shell $(keep_priority) echo $(keep_priority) 2>/dev/null) nice -n $(niceness) go run ./test/run
+run = time $(shell $(keep_priority) echo $(keep_priority) 2>/dev/null) go run ./test/run
 test_flags = -cpu 1 -parallel 4 -timeout 45m
 
 packages:
@@ -56,8 +55,7 @@ tools: machine-parts
 lint: packages
 	time nice -n 19 bash scripts/lint.sh
 
-# Many of these tests wait for half of their time. At this niceness, three packages together weigh as much as one other job.
-general: private niceness = 5
+# Many of these tests wait for half of their time.
 general: tools
 	$(run) -p 3 general $(test_flags)
 

@@ -51,7 +51,7 @@ func TestReleasedScriptsStillWork(t *testing.T) {
 
 	for release, folder := range folders {
 		t.Run(filepath.Base(release), func(t *testing.T) {
-			testscript.Run(t, testscript.Params{Dir: folder, RequireExplicitExec: true, Setup: setup, Cmds: commands(), ContinueOnError: true})
+			testscript.Run(t, testscript.Params{Dir: folder, RequireExplicitExec: true, Setup: setup, Cmds: commands()})
 		})
 	}
 }
