@@ -113,6 +113,12 @@ func (r *Runner) WaitUntilSafeToStop(ctx context.Context, run *workflow.Run, req
 	}
 	if blocker == nil {
 		v := view.VotesWithout(req.Server)
+		if v.LosesQuorum() && !acceptsLoss(v) { // one missed query must not end a rollout
+			if view, err = r.refreshEtcdView(ctx, req); err != nil {
+				return err
+			}
+			v = view.VotesWithout(req.Server)
+		}
 		switch {
 		case acceptsLoss(v):
 			return nil

@@ -1,13 +1,16 @@
 package operation_test
 
 import (
+	"net"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
+	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -65,5 +68,32 @@ func TestControlPlanesAreStoppedOneAtATime(t *testing.T) {
 				l.CheckFinalState(t)
 			})
 		})
+	}
+}
+
+func TestOneMissedQueryOfEtcdDoesNotFailAnOperation(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := operationtest.NewSmall(t, 0)
+		other := net.JoinHostPort(l.Server(t, "control-plane-2").IPv4, "50000")
+		var missed atomic.Bool
+		l.StartEngineWithHook(t, verb.Reboot, "look at the node", func(fleet.Operation) {
+			l.FailDial.Store(func(address string) bool { return address == other && !missed.Swap(true) })
+		})
+		l.WaitSuccess(t, l.Start(t, verb.Reboot, "control-plane-1", `{"yes": true, "pods": "stop"}`).ID)
+		if !missed.Load() {
+			t.Error("no query was missed")
+		}
+		l.CheckFinalState(t)
+	})
+}
+
+func TestUnknownMembersAreNotReportedAsZero(t *testing.T) {
+	t.Parallel()
+	votes := etcd.View{}.VotesWithout(fleet.Server{Name: "control-plane-1"})
+	for _, text := range []string{votes.String(), votes.DescribeRemaining()} {
+		if !votes.LosesQuorum() || text != "no control plane lists the members of etcd" {
+			t.Errorf("loses quorum: %t, because %s", votes.LosesQuorum(), text)
+		}
 	}
 }

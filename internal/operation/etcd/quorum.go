@@ -57,6 +57,9 @@ type Votes struct {
 // VotesWithout returns the votes that remain while s is down.
 func (view View) VotesWithout(s fleet.Server) Votes {
 	v := Votes{Problem: view.Problem, RunsSeparateEtcd: view.RunsSeparateEtcd(s)}
+	if len(view.Members) == 0 {
+		v.Problem = cmp.Or(v.Problem, "no control plane lists the members of etcd")
+	}
 	for _, m := range view.Members {
 		own := m.Hostname == s.Hostname()
 		v.IsRunning = v.IsRunning || own && m.Running
