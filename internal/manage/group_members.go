@@ -76,6 +76,14 @@ type DetachedMember struct {
 	Name string
 }
 
+// SuccessorAllowance returns how many extra servers a pool may run: one if auto-repair replaced a former member.
+func SuccessorAllowance(detached []DetachedMember) int {
+	if slices.ContainsFunc(detached, func(m DetachedMember) bool { return m.Replaced }) {
+		return 1
+	}
+	return 0
+}
+
 // LoadDetachedMembers returns the former members that count against a pool's agreed cost.
 func LoadDetachedMembers(ctx context.Context, s *store.Store, g fleet.WorkerGroup) (all []DetachedMember, err error) {
 	for _, d := range g.Detached {

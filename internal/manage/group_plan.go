@@ -264,10 +264,7 @@ func (p *groupPlan) toOrder() int {
 	}
 	missing := p.group.Count - len(p.staying)
 	if !p.confirmsSize() {
-		missing -= len(p.detached)
-		if slices.ContainsFunc(p.detached, func(d DetachedMember) bool { return d.Replaced }) {
-			missing++ // auto-repair may run one extra server
-		}
+		missing += SuccessorAllowance(p.detached) - len(p.detached)
 	}
 	return max(0, missing)
 }

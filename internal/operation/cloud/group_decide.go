@@ -99,10 +99,7 @@ func decide(f groupFacts) groupDecision {
 // limitToAgreedCount orders what is missing, but keeps the pool's billed servers within its count, plus one successor
 // while a member is replaced.
 func limitToAgreedCount(f groupFacts, d groupDecision, missing int) groupDecision {
-	extra, successors := len(f.detached), 0
-	if slices.ContainsFunc(f.detached, func(m manage.DetachedMember) bool { return m.Replaced }) {
-		successors = 1
-	}
+	extra, successors := len(f.detached), manage.SuccessorAllowance(f.detached)
 	for _, o := range f.orders {
 		if m, _ := f.member(o.ID); o.State.IsOpen() && f.group.IsRemoving(o.ID) && !m.isDeleted {
 			extra, successors = extra+1, 1
