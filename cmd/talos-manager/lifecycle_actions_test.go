@@ -135,13 +135,17 @@ func blocksByDefault(n talosnode.State) bool {
 	return n.Config.NetworkRules().DefaultAction() == nethelpers.DefaultActionBlock
 }
 
+func (l *lifecycle) isPublic(m *world.Machine, port uint16) bool {
+	return l.sim.Reach(netip.MustParseAddr("203.0.113.7"), m, world.TCP, port)
+}
+
 func (c *clusterModel) setFirewall(on bool) {
 	state := "off"
 	if on {
 		state = "on"
 	}
 	c.change(c.allNodes("the firewall "+state, func(n talosnode.State) bool {
-		isKubeletPublic := c.sim.Reach(netip.MustParseAddr("203.0.113.7"), n.Machine, world.TCP, 10250)
+		isKubeletPublic := c.isPublic(n.Machine, 10250)
 		return blocksByDefault(n) == on && isKubeletPublic != on
 	}), "cluster", "firewall", c.name, state, "--yes", "--wait")
 }

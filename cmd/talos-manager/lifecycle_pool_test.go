@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/base/lists"
+	"github.com/talos-manager/talos-manager/internal/simulator/talosnode"
 )
 
 // pausePool checks that a paused pool buys no successor for a deleted member until it resumes.
@@ -70,4 +71,33 @@ func (c *clusterModel) rollPool() {
 		}
 		return c.verifySize()
 	}, "pool", "show", c.name, "pool", "--wait")
+}
+
+// keepPoolMember removes a node, and deletes its server later. Until then, the pool buys no successor, and the wiped
+// server is no way into a private network.
+func (c *clusterModel) keepPoolMember() {
+	m := c.pickPoolMember()
+	mustStayClosed := c.network != "" && c.hasFirewall()
+	c.allow(1, m.Name, wiped)
+	c.change(func() error {
+		if slices.ContainsFunc(c.nodes(), func(n talosnode.State) bool { return n.Machine == m }) {
+			return fmt.Errorf("%s is still a node", m.Name)
+		}
+		return nil
+	}, "server", "leave", m.Name, "--yes", "--wait")
+	c.linger(replaceAfter)
+	c.checkConsent()
+	if mustStayClosed && c.isPublic(m, 50000) {
+		c.t.Fatalf("anyone can configure %s", m.Name)
+	}
+
+	c.allow(1, m.Name, deleted)
+	c.allow(1, c.poolPattern(), bought)
+	c.change(func() error {
+		if !c.isDeleted(m) {
+			return fmt.Errorf("%s still exists", m.Name)
+		}
+		return nil
+	}, "server", "destroy", m.Name, "--yes", "--wait")
+	c.await(c.verifyReady)
 }

@@ -27,6 +27,8 @@ func runProductionScenario(t *testing.T) {
 	l.step("each control plane off", c.powerOffEachControlPlane)
 	l.step("a server outside the network", c.refuseSpare)
 	l.step("a dedicated server joins through the vSwitch", c.takeSpare)
+	l.step("add a pool", func() { c.scale(1) })
+	l.step("keep a removed server", c.keepPoolMember)
 	l.step("upgrade an add-on", c.upgradeAddon)
 	l.step("remove an add-on", c.removeAddon)
 	l.step("install an add-on", c.installAddon)

@@ -48,6 +48,7 @@ var actions = []action{
 	{"pause the pool", 2, (*clusterModel).hasPoolMember, (*clusterModel).pausePool},
 	{"configure the pool", 2, (*clusterModel).hasPoolMember, (*clusterModel).configurePool},
 	{"roll the pool", 2, (*clusterModel).hasPoolMember, (*clusterModel).rollPool},
+	{"keep a removed server", 2, (*clusterModel).hasPoolMember, (*clusterModel).keepPoolMember},
 	{"delete the pool", 2, (*clusterModel).hasPoolMember, (*clusterModel).deletePool},
 	{"grow a tainted pool", 2, (*clusterModel).canGrowPool, (*clusterModel).growTaintedPool},
 	{"run out of capacity", 3, (*clusterModel).hasOnePoolMember, (*clusterModel).runOutOfCapacity},

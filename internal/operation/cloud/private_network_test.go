@@ -22,6 +22,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator"
 	"github.com/talos-manager/talos-manager/internal/simulator/hetzner"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
+	"github.com/talos-manager/talos-manager/internal/store"
 )
 
 const firstPlane = "prod-control-plane-1"
@@ -232,11 +233,7 @@ func TestAKeptServerIsNoWayIntoThePrivateNetwork(t *testing.T) {
 			t.Helper()
 			op := l.WaitSuccess(t, l.Start(t, verb.Leave, name, options).ID)
 			l.WantLog(t, op, "stays in the cluster's private network")
-			for range 3 {
-				l.must(nil, l.Reconciler.Firewalls.KeepProviderFirewalls(t.Context()))
-				time.Sleep(60 * l.WorldSecond())
-			}
-			if l.Sim.Reach(netip.MustParseAddr("192.0.2.99"), l.Machine(t, name), world.TCP, 50000) {
+			if l.isTalosPublic(t, name) {
 				t.Fatal("anyone can configure the wiped server")
 			}
 		}
@@ -251,5 +248,39 @@ func TestAKeptServerIsNoWayIntoThePrivateNetwork(t *testing.T) {
 		if left, err := l.api.Firewall.All(t.Context()); len(left) > 0 || err != nil {
 			t.Errorf("%d firewalls outlive the cluster: %v", len(left), err)
 		}
+	})
+}
+
+// isTalosPublic lets the firewalls at providers settle, and reports whether a stranger reaches a server's Talos API.
+func (l *networkLab) isTalosPublic(t *testing.T, name string) bool {
+	for range 3 {
+		l.must(nil, l.Reconciler.Firewalls.KeepProviderFirewalls(t.Context()))
+		time.Sleep(60 * l.WorldSecond())
+	}
+	return l.Sim.Reach(netip.MustParseAddr("192.0.2.99"), l.Machine(t, name), world.TCP, 50000)
+}
+
+func TestAKeptServerStaysClosedIfItsRulesAreUnsettled(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l, _ := newHybridLab(t)
+		prod := &client.NewCluster{Name: "prod", Firewall: true}
+		l.create(client.NewServers{NewCluster: prod, ControlPlanes: 1, Workers: 1, CreateNetwork: true})
+		const name = "prod-worker-1"
+		op := l.WaitSuccess(t, l.Start(t, verb.Reset, name, `{"yes":true,"pods":"stop"}`).ID)
+		l.WantLog(t, op, "stays in the cluster's private network")
+
+		wantClosedAfter := func(what string, unsettle func(*store.ProviderFirewall)) {
+			t.Helper()
+			record, err := l.Store.ProviderFirewall(t.Context(), l.ServerID(t, name))
+			l.must(nil, err)
+			unsettle(&record)
+			l.must(nil, l.Store.SaveProviderFirewall(t.Context(), &record))
+			if l.isTalosPublic(t, name) {
+				t.Fatalf("after %s, anyone can configure the wiped server", what)
+			}
+		}
+		wantClosedAfter("an unfinished change", func(f *store.ProviderFirewall) { f.Change = &store.FirewallChange{} })
+		wantClosedAfter("an edit by hand", func(f *store.ProviderFirewall) { f.Change, f.Hash = nil, "" })
 	})
 }

@@ -63,14 +63,14 @@ func (o *Operations) KeepProviderFirewalls(ctx context.Context) error {
 // cluster's network, and accepts a machine config from anyone. Only servers that the manager created keep them: the
 // owners of others expect their own rules back.
 func (o *Operations) guardsPrivateNetwork(ctx context.Context, f store.ProviderFirewall) (bool, error) {
-	if isSettled := f.Hash != "" && f.Change == nil; !isSettled {
-		return false, nil
-	}
 	c, err := o.Store.Cluster(ctx, f.ClusterID)
 	if fleet.KindOf(err) == fleet.NotFound {
 		return false, nil
 	}
 	if err != nil || c.Cloud.Network.ID == "" {
+		return false, err
+	}
+	if record, err := o.Store.Firewall(ctx, c.ID); err != nil || !wantsProviderRules(record.Settings) {
 		return false, err
 	}
 	idle := store.ServerFilter{IDs: []string{f.ServerID}, Ordered: true, States: []fleet.State{fleet.Known}}

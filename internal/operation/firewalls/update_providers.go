@@ -27,6 +27,8 @@ const (
 
 const secondTryKey workflow.Key[map[string]string] = "second try" // by server ID, the hash of the rules that a busy server has failed once
 
+func wantsProviderRules(s fleet.FirewallSettings) bool { return s.On && !s.TalosOnly }
+
 // clearProviderRules removes what may keep the manager from the nodes: unfinished changes, and all rules if none are wanted.
 func (o *Operations) clearProviderRules(ctx context.Context, run *workflow.Run) error {
 	record, err := o.Store.Firewall(ctx, run.Operation().ClusterID)
@@ -38,7 +40,7 @@ func (o *Operations) clearProviderRules(ctx context.Context, run *workflow.Run) 
 		return err
 	}
 
-	if record.Settings.On && !record.Settings.TalosOnly {
+	if wantsProviderRules(record.Settings) {
 		err = o.takeBackProviderFirewalls(ctx, records)
 	} else {
 		err = o.RestoreProviderFirewalls(ctx, records)

@@ -128,16 +128,23 @@ func (o *Operations) leaveQuestion(ctx context.Context, req operation.Request) (
 	if err != nil {
 		return q, err
 	}
-	staysAttached := req.Cluster.Cloud.Network.ID != "" && req.Server.Provider == fleet.HetznerCloud
-	if staysAttached && !isDeclaredLost(req) {
-		q.Text += req.Warn("It stays in the cluster's private network, and anyone who can reach its port 50000 " +
-			"can configure it. Power it off unless you reinstall it soon.")
+	if !isDeclaredLost(req) {
+		q.Text += warnOfPrivateNetwork(req)
 	}
 	order, err := manage.OrderOfServer(ctx, o.Store, req.Server)
 	if order.ID != "" && order.State.IsOpen() {
 		q.Text += req.Warn(fmt.Sprintf("The server is not deleted, and still costs about %s per month. To delete it: %s.", order.Agreed, fleet.Command("server destroy", req.Server.Ref())))
 	}
 	return o.withGroupWarning(ctx, req, q, err)
+}
+
+// warnOfPrivateNetwork returns the warning for a server that loses its machine config, but not its network, or "".
+func warnOfPrivateNetwork(req operation.Request) string {
+	if req.Cluster.Cloud.Network.ID == "" || req.Server.Provider != fleet.HetznerCloud {
+		return ""
+	}
+	return req.Warn("It stays in the cluster's private network, and anyone who can reach its port 50000 " +
+		"can configure it. Power it off unless you reinstall it soon.")
 }
 
 // withGroupWarning adds to a question that the server's group orders another. It passes on the error of making the question.

@@ -120,6 +120,9 @@ func (o *Operations) resetQuestion(ctx context.Context, req resetRequest) (fleet
 	if options.DeletesConfig() {
 		q.Text += " It stops being a node until you reinstall it."
 	}
+	if entersMaintenanceMode := options.DeletesConfig() && !options.WholeDisk; entersMaintenanceMode {
+		q.Text += warnOfPrivateNetwork(req.Request)
+	}
 	return q, nil
 }
 
