@@ -39,7 +39,7 @@ func (c *Client) CheckNotMember(ctx context.Context, cluster fleet.Cluster, s fl
 			if m.Hostname == s.Hostname() {
 				return c.stillMemberError(ctx, cluster, s, plane, m.ID)
 			}
-			if m.Address != "" && m.Address == s.IPv4 {
+			if s.HasAddress(m.Address) {
 				return addressTakenError(cluster, s, m)
 			}
 		}
@@ -107,7 +107,7 @@ func (c *Client) WithMemberNode(ctx context.Context, cluster *fleet.Cluster, m M
 // ServerOf returns the member's server, or a stand-in with the member's address if it has no record. That address may be private.
 func (c *Client) ServerOf(ctx context.Context, m Member) (fleet.Server, error) {
 	if m.ServerID == "" {
-		return fleet.Server{Name: m.Hostname, IPv4: m.Address}, nil
+		return m.standIn(), nil
 	}
 	return c.Store.Server(ctx, m.ServerID)
 }

@@ -51,6 +51,9 @@ type Member struct {
 // Name returns the hostname or, without one, the member ID in hex.
 func (m Member) Name() string { return cmp.Or(m.Hostname, strconv.FormatUint(m.ID, 16)) }
 
+// standIn returns a server for a member that has no record.
+func (m Member) standIn() fleet.Server { return fleet.Server{Name: m.Hostname, IPv4: m.Address} }
+
 // RunsOn reports whether the member belongs to the server. A member that has just joined has no name yet and is matched by address.
 func (m Member) RunsOn(s fleet.Server) bool {
 	if m.Hostname != "" || m.ServerID != "" {
@@ -166,6 +169,20 @@ func (c *Client) queryServer(ctx context.Context, cluster *fleet.Cluster, s flee
 	return answer
 }
 
+// queryMember prefers the address of the member's server, in whatever state: etcd's own address may be private.
+func (c *Client) queryMember(ctx context.Context, cluster *fleet.Cluster, m Member) Answer {
+	planes, err := c.Store.ControlPlanes(ctx, *cluster)
+	if err != nil {
+		return Answer{hostname: m.Hostname, err: err}
+	}
+	for _, s := range planes {
+		if m.RunsOn(s) && s.HasAddress(m.Address) { // a successor may have only the name, or only the address
+			return c.queryServer(ctx, cluster, s)
+		}
+	}
+	return c.queryServer(ctx, cluster, m.standIn())
+}
+
 // Query fetches a control plane's own member status and, if there is a leader, the member list. The list call hangs without a leader.
 func Query(ctx context.Context, node *talos.Node, s fleet.Server) Answer {
 	answer := Answer{hostname: s.Hostname(), serverID: s.ID, lost: s.IsLost() && s.Lost.ClusterID == s.Assignment.ClusterID}
@@ -179,7 +196,7 @@ func Query(ctx context.Context, node *talos.Node, s fleet.Server) Answer {
 }
 
 // Merge combines the control planes' answers. Without a quorum etcd lists no members, so the recorded ones are used. A member
-// that has no server record is queried directly.
+// that is missing from the answers is queried too.
 func (c *Client) Merge(ctx context.Context, cluster fleet.Cluster, answers []Answer) View {
 	answers = dropPreRecoveryAnswers(cluster, answers)
 	members := mergeMemberLists(answers)
@@ -205,9 +222,7 @@ func (c *Client) Merge(ctx context.Context, cluster fleet.Cluster, answers []Ans
 			m.updateFrom(answer, newestIndex)
 		}
 		if !m.Running && m.Address != "" && !slices.ContainsFunc(answers, func(answer Answer) bool { return answer.hostname == m.Hostname }) {
-			wg.Go(func() {
-				m.updateFrom(c.queryServer(ctx, &cluster, fleet.Server{Name: m.Hostname, IPv4: m.Address}), newestIndex)
-			})
+			wg.Go(func() { m.updateFrom(c.queryMember(ctx, &cluster, *m), newestIndex) })
 		}
 	}
 	wg.Wait()

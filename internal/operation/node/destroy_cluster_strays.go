@@ -2,9 +2,11 @@ package node
 
 import (
 	"context"
+	"net/netip"
 	"slices"
 	"strings"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 	"github.com/talos-manager/talos-manager/internal/operation"
@@ -23,7 +25,8 @@ func (o *Operations) checkNoStrayNodes(ctx context.Context, c fleet.Cluster) err
 	if err != nil {
 		return err
 	}
-	candidates = slices.Concat(unknown, candidates)
+	private := lists.Filter(candidates, isKnownOnlyPrivately)
+	candidates = slices.Concat(unknown, slices.DeleteFunc(candidates, isKnownOnlyPrivately))
 
 	runs := make([]bool, len(candidates))
 	operation.ForEachParallel(len(candidates), func(i int) {
@@ -43,7 +46,21 @@ func (o *Operations) checkNoStrayNodes(ctx context.Context, c fleet.Cluster) err
 			WithCause(fleet.Cause{Code: fleet.CodeIsNode}).
 			WithHint("power it off or delete it, and repeat the command. To remove it with the cluster, assign it first: %s", include)
 	}
+	if len(private) > 0 {
+		return fleet.Errorf(fleet.Refused, "node %s is Ready in cluster %s at %s, but the manager does not know its server",
+			private[0].Name, c.Name, private[0].IPv4).
+			WithCause(fleet.Cause{Code: fleet.CodeIsNode}).
+			WithHint("power it off or delete it, and repeat the command after a minute. " +
+				"To remove it with the cluster, sync or add its server first")
+	}
 	return ctx.Err()
+}
+
+// isKnownOnlyPrivately reports whether a candidate has no record and a private address. The manager may be outside that
+// network, so a failed probe would prove nothing.
+func isKnownOnlyPrivately(s fleet.Server) bool {
+	addr, err := netip.ParseAddr(s.IPv4)
+	return s.ID == "" && err == nil && addr.IsPrivate()
 }
 
 // findUnknownServers asks the provider for servers that were ordered after the backup that the records come from. It
