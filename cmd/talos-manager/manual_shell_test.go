@@ -3,12 +3,11 @@ package main
 import (
 	"errors"
 	"fmt"
-	"net/http"
-	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -57,14 +56,12 @@ var (
 func startShell(t *testing.T, env ...string) *shell {
 	t.Helper()
 	sh := &shell{t: t, home: t.TempDir(), output: make(chan string), answers: []answer{fixedAnswer(`(?i)\[y/n\] $`, "y")}}
-	proxy := startRefusingProxy(t)
 	cmd := exec.Command("bash", "--norc", "--noprofile", "--noediting", "-o", "pipefail", "-i")
 	cmd.Dir = sh.home
-	cmd.Env = append([]string{
+	cmd.Env = slices.Concat([]string{
 		"HOME=" + sh.home, "PATH=" + linkReaderPrograms(t), "TERM=xterm", "LANG=C.UTF-8", "HISTFILE=", gcSetting(),
 		"PS0=" + startMark, "PS1=<<exit $?>>", "PS2=",
-		"http_proxy=" + proxy, "https_proxy=" + proxy, "no_proxy=localhost,127.0.0.1,127.0.0.0/8",
-	}, env...)
+	}, startRefusingProxy(t, t.Errorf), env)
 	dropPrivileges(t, cmd, sh.home)
 
 	var err error
@@ -82,16 +79,6 @@ func startShell(t *testing.T, env ...string) *shell {
 		t.Fatalf("bash: %v\n%s", err, screen)
 	}
 	return sh
-}
-
-// startRefusingProxy returns the URL of a proxy that fails the test, so that no page reaches beyond this computer by HTTP.
-func startRefusingProxy(t *testing.T) string {
-	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		t.Errorf("a command calls %s, which is not simulated", r.Host)
-		w.WriteHeader(http.StatusForbidden)
-	}))
-	t.Cleanup(proxy.Close)
-	return proxy.URL
 }
 
 // linkReaderPrograms returns a directory with talos-manager and the installed readerPrograms.
@@ -144,6 +131,9 @@ func (sh *shell) run(c pageCommand) string {
 	}
 	if err != nil {
 		sh.t.Fatalf("%s\n%s\n%v", c, screen, err)
+	}
+	if sh.t.Failed() { // more output would bury the cause
+		sh.t.Fatalf("stopped after %s", c)
 	}
 	if testing.Verbose() {
 		sh.t.Logf("%.1fs %s\n%s", time.Since(start).Seconds(), c, screen)
