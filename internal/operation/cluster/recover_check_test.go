@@ -91,6 +91,28 @@ func TestARecoveryThatIsTriedAgainStartsFromTheNewestData(t *testing.T) {
 	})
 }
 
+func TestARecoveryAsksBeforeItDeletesTheUnreadableDataOfAStartingMember(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := operationtest.NewSmallWithoutFaults(t)
+		l.StartEngine(t, workflow.Options{})
+		if err := l.Reconciler.ReconcileNodes(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		operationtest.PowerCutSetup("control-plane-3")(l)
+		n := l.Node("control-plane-2")
+		l.Mu.Lock()
+		n.EtcdDamaged = true
+		l.Mu.Unlock()
+		n.SetVoting(false)
+		l.Sleep(time.Hour)
+
+		op := l.Start(t, verb.Recover, "prod", `{"yes": true, "lost": "control-plane-3"}`)
+		approveWithName(t, l.Lab, op.ID, n.Name)
+		l.WantLog(t, l.WaitSuccess(t, op.ID), "discarding the etcd data on control-plane-2")
+	})
+}
+
 func TestARecoveryIsRefusedWithoutAControlPlane(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -138,12 +138,14 @@ func (o *Operations) fetchNewestData(ctx context.Context, run *workflow.Run, clu
 			snap, err = o.fetchEtcdData(ctx, cluster, report)
 		}
 		_, isLocalError := errors.AsType[*fs.PathError](err)
+		// An etcd that is still starting may have data too. So may one that has started since the report.
+		mayHaveData := etcd.HasData(report.etcd) || report.etcd.HasData || talos.IsTransportError(err)
 		switch {
 		case isLocalError:
 			return newest, nil, err
 		case talos.IsTransportError(err) && o.Now().Sub(run.StepStarted()) < o.PacedTimeout(dataFetchTimeout):
 			return newest, nil, wait(report)
-		case err != nil && (etcd.HasData(report.etcd) || talos.IsTransportError(err)): // an etcd that has just started may have data too
+		case err != nil && mayHaveData:
 			run.Warn(ctx, "the etcd data on %s is unusable: %s", report.server.Name, err)
 			report.err = err
 			unreadable = append(unreadable, report)

@@ -50,6 +50,12 @@ func (svc *machineService) Copy(_ *machine.CopyRequest, out grpc.ServerStreaming
 		return err
 	}
 	data = data[:len(data)/512*512]
+	svc.n.c.Mu.Lock()
+	if svc.n.EtcdDamaged {
+		data = make([]byte, len(data))
+	}
+	svc.n.c.Mu.Unlock()
+
 	var packed bytes.Buffer
 	gz := gzip.NewWriter(&packed)
 	files := tar.NewWriter(gz)

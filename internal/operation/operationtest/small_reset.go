@@ -28,6 +28,7 @@ type nodeData struct {
 	EtcdEmpty       bool // has no etcd data
 	RemovedFromEtcd bool // has the data of a removed member, with which it can never join
 	EtcdFailed      bool // its etcd has failed, but keeps its data
+	EtcdDamaged     bool // its etcd stays in Preparing, and its database file is unreadable
 	encrypted       bool // EPHEMERAL is encrypted, contrary to the settings
 	refusesResets   bool
 	snapshotSize    int                   // of the uploaded snapshot
@@ -119,7 +120,7 @@ func (n *SmallNode) applyReset() {
 		return slices.ContainsFunc(req.GetSystemPartitionsToWipe(), func(p *machine.ResetPartitionSpec) bool { return p.GetLabel() == label && p.GetWipe() })
 	}
 	if wipes("EPHEMERAL") {
-		n.EtcdEmpty, n.RemovedFromEtcd, n.EtcdFailed, n.encrypted = true, false, false, false
+		n.EtcdEmpty, n.RemovedFromEtcd, n.EtcdFailed, n.EtcdDamaged, n.encrypted = true, false, false, false, false
 	}
 	n.Blank = wipes("STATE")
 	for i, name := range SmallVolumes {

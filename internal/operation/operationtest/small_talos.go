@@ -80,7 +80,7 @@ func (svc *machineService) ServiceList(context.Context, *emptypb.Empty) (*machin
 // List lists etcd's directory, which has data once the node was a member, until it is wiped.
 func (svc *machineService) List(in *machine.ListRequest, out grpc.ServerStreamingServer[machine.FileInfo]) error {
 	svc.n.c.Mu.Lock()
-	hasData := svc.n.Voting || svc.n.RemovedFromEtcd || svc.n.EtcdFailed
+	hasData := svc.n.Voting || svc.n.RemovedFromEtcd || svc.n.EtcdFailed || svc.n.EtcdDamaged
 	svc.n.c.Mu.Unlock()
 	if err := out.Send(&machine.FileInfo{Name: in.GetRoot(), RelativeName: ".", IsDir: true}); err != nil || !hasData {
 		return err
