@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -52,6 +53,10 @@ func (s *Store) SaveHours(ctx context.Context, since time.Time, hours []fleet.Ho
 		return nil
 	}
 
+	// Replicas that locked the same rows in different orders would deadlock.
+	slices.SortFunc(hours, func(a, b fleet.Hour) int {
+		return cmp.Or(a.Start.Compare(b.Start), cmp.Compare(a.SubjectID, b.SubjectID))
+	})
 	return s.write(ctx, "save hourly history", func(t *tx) error {
 		for _, h := range hours {
 			if err := t.upsert(ctx, "hours", "subject_id, start", hourKeyColumns(&h), hourValueColumns(&h)); err != nil {
