@@ -8,6 +8,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"flag"
 	"fmt"
@@ -15,9 +16,11 @@ import (
 	"maps"
 	"os"
 	"os/exec"
+	"os/signal"
 	"runtime"
 	"slices"
 	"strconv"
+	"syscall"
 
 	"golang.org/x/sync/errgroup"
 )
@@ -28,24 +31,26 @@ func main() {
 	workers := flag.Int("p", 1, "number of a job's packages that are tested in parallel")
 	flag.Parse()
 
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	var err error
 	switch name := job(flag.Arg(0)); {
 	case name == "short":
-		err = runShort(flag.Args()[1:])
+		err = runShort(ctx, flag.Args()[1:])
 	case slices.Contains(jobs, name):
-		err = runJob(name, *workers, flag.Args()[1:])
+		err = runJob(ctx, name, *workers, flag.Args()[1:])
 	default:
 		err = fmt.Errorf("the first argument must be short, or one of %v", jobs)
 	}
+	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "FAIL:", err)
 		os.Exit(1)
 	}
 }
 
-func runShort(args []string) error {
+func runShort(ctx context.Context, args []string) error {
 	workers := strconv.Itoa(runtime.GOMAXPROCS(0) + 1) // some tests mostly wait
-	r, testErr := goTest(os.Stdout, append([]string{"-short", "-p", workers}, args...))
+	r, testErr := goTest(ctx, os.Stdout, append([]string{"-short", "-p", workers}, args...))
 	if err := errors.Join(testErr, newPlan(r.needs).write(planFile)); err != nil {
 		return err
 	}
@@ -56,7 +61,7 @@ func runShort(args []string) error {
 	return nil
 }
 
-func runJob(name job, workers int, flags []string) error {
+func runJob(ctx context.Context, name job, workers int, flags []string) error {
 	p, err := readPlan(planFile)
 	if err != nil {
 		return fmt.Errorf("%w; run make test first", err)
@@ -67,24 +72,24 @@ func runJob(name job, workers int, flags []string) error {
 	bySize := func(a, b string) int { return len(p[name][b]) - len(p[name][a]) }
 	for _, pkg := range slices.SortedFunc(maps.Keys(p[name]), bySize) {
 		group.Go(func() error {
-			_, err := runPlanned(os.Stdout, flags, pkg, p[name][pkg])
+			_, err := runPlanned(ctx, os.Stdout, flags, pkg, p[name][pkg])
 			return err
 		})
 	}
 	return group.Wait()
 }
 
-func runPlanned(out io.Writer, flags []string, pkg string, tests []string) (*report, error) {
-	r, err := goTest(out, slices.Concat(flags, []string{"-count=1", "-run", runPattern(tests), pkg}))
+func runPlanned(ctx context.Context, out io.Writer, flags []string, pkg string, tests []string) (*report, error) {
+	r, err := goTest(ctx, out, slices.Concat(flags, []string{"-count=1", "-run", runPattern(tests), pkg}))
 	if err != nil {
 		return r, err
 	}
 	return r, r.checkRan(pkg, tests)
 }
 
-func goTest(out io.Writer, args []string) (*report, error) {
+func goTest(ctx context.Context, out io.Writer, args []string) (*report, error) {
 	r := newReport(out)
-	cmd := exec.Command("go", append([]string{"test", "-json", "-vet=off"}, args...)...)
+	cmd := commandInOwnSession(ctx, "go", append([]string{"test", "-json", "-vet=off"}, args...)...)
 	cmd.Stderr = os.Stderr
 	events, err := cmd.StdoutPipe()
 	if err != nil {
@@ -99,4 +104,15 @@ func goTest(out io.Writer, args []string) (*report, error) {
 		return r, errors.Join(readErr, fmt.Errorf("go test: %w; failed: %v", err, r.failed))
 	}
 	return r, readErr
+}
+
+// commandInOwnSession returns a command that is interrupted, with its children, when ctx ends.
+//
+// Linux can divide CPU time among sessions first; see autogroup in sched(7). Each background manager and each Postgres
+// connection has its own session, and would get as much time as all tests and their simulators together.
+func commandInOwnSession(ctx context.Context, name string, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, name, args...)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGINT) }
+	return cmd
 }

@@ -12,7 +12,7 @@ const sample = "github.com/talos-manager/talos-manager/test/run/testdata/sample"
 
 func TestJobsRunExactlyWhatTheShortRunLeft(t *testing.T) {
 	var out strings.Builder
-	short, err := goTest(&out, []string{"-short", sample})
+	short, err := goTest(t.Context(), &out, []string{"-short", sample})
 	if err != nil {
 		t.Fatal(err, out.String())
 	}
@@ -28,7 +28,7 @@ func TestJobsRunExactlyWhatTheShortRunLeft(t *testing.T) {
 		t.Fatalf("plan (-want +got):\n%s", diff)
 	}
 
-	run := func(j job) (*report, error) { return runPlanned(&out, nil, sample, p[j][sample]) }
+	run := func(j job) (*report, error) { return runPlanned(t.Context(), &out, nil, sample, p[j][sample]) }
 	r, err := run(general)
 	repeated := r.ended[testID{sample, "TestShort"}] || r.ended[testID{sample, "TestDatabases/sqlite"}]
 	if err != nil || repeated {
@@ -44,7 +44,7 @@ func TestJobsRunExactlyWhatTheShortRunLeft(t *testing.T) {
 
 func TestAPatternThatMatchesNothingIsNoticed(t *testing.T) {
 	for pattern, want := range map[string]bool{"Nope": true, "TestShort": false, "TestFailing": false} {
-		r, err := goTest(io.Discard, []string{"-short", "-run", pattern, sample})
+		r, err := goTest(t.Context(), io.Discard, []string{"-short", "-run", pattern, sample})
 		if err != nil || r.isEmpty() != want {
 			t.Errorf("-run %s: empty is %v, want %v; error: %v", pattern, r.isEmpty(), want, err)
 		}
