@@ -73,7 +73,7 @@ func (a acceptanceRun) expect(input string, exitCode int, parts ...string) {
 	cmd := exec.CommandContext(ctx, a.program, "-binary", binaryPath(t), "-manifest", exampleApp(t), "-report", report,
 		"-poll", "50ms", "-timeout", waitTimeout.String())
 	cmd.Env = append(a.managerEnv(), "PATH="+os.Getenv("PATH"), "TMPDIR="+tmp, "HCLOUD_TOKEN="+a.token)
-	cmd.Env = append(cmd.Env, startRefusingProxy(t, t.Errorf)...)
+	cmd.Env = append(cmd.Env, startRefusingProxy(t)...)
 	cmd.Stdin = strings.NewReader(input)
 	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(os.Interrupt) }, waitTimeout
 	if a.interruptAt != "" {

@@ -61,7 +61,7 @@ func startShell(t *testing.T, env ...string) *shell {
 	cmd.Env = slices.Concat([]string{
 		"HOME=" + sh.home, "PATH=" + linkReaderPrograms(t), "TERM=xterm", "LANG=C.UTF-8", "HISTFILE=", gcSetting(),
 		"PS0=" + startMark, "PS1=<<exit $?>>", "PS2=",
-	}, startRefusingProxy(t, t.Errorf), env)
+	}, startRefusingProxy(t), env)
 	dropPrivileges(t, cmd, sh.home)
 
 	var err error

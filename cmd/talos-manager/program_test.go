@@ -105,9 +105,7 @@ func (b *syncBuffer) String() string {
 // newSimulatedManager prepares `talos-manager serve` against a simulated Hetzner on real sockets. env overrides the defaults.
 func newSimulatedManager(t *testing.T, l *lab, env ...string) *managerProcess {
 	t.Helper()
-	// After a restore, the manager rightly tries the private address of an etcd member that it does not know.
-	proxy := startRefusingProxy(t, t.Logf)
-	return newManagerProcess(t, slices.Concat(l.managerEnv(), proxy, env)...)
+	return newManagerProcess(t, slices.Concat(l.managerEnv(), startRefusingProxy(t), env)...)
 }
 
 // newManagerProcess prepares `talos-manager serve` with an empty database, without starting it.

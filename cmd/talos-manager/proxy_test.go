@@ -3,17 +3,24 @@ package main
 import (
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
 	"strings"
 	"testing"
+
+	"github.com/talos-manager/talos-manager/internal/fleet/firewall"
 )
 
-// startRefusingProxy returns variables that keep a program's HTTP and gRPC calls from leaving this computer. It reports
-// each attempt.
-func startRefusingProxy(t *testing.T, report func(format string, args ...any)) []string {
+// startRefusingProxy returns variables that keep a program's HTTP and gRPC calls from leaving this computer. An attempt
+// fails the test.
+func startRefusingProxy(t *testing.T) []string {
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		// A direct request comes from another test, and is meant for a former owner of the port.
-		if isDirect := strings.HasPrefix(r.RequestURI, "/"); !isDirect {
-			report("a program calls %s, which is not simulated", r.Host)
+		isDirect := strings.HasPrefix(r.RequestURI, "/")
+		// An etcd member without a record, as during down or after a restore, has only its private address.
+		target, err := netip.ParseAddrPort(r.Host)
+		isPrivateNode := err == nil && target.Addr().IsPrivate() && target.Port() == firewall.TalosPort
+		if !isDirect && !isPrivateNode {
+			t.Errorf("a program calls %s, which is not simulated", r.Host)
 		}
 		w.WriteHeader(http.StatusForbidden)
 	}))

@@ -21,6 +21,7 @@ func (l *lab) addBusyNode(t testing.TB) fleet.Server {
 	robot, _ := l.addAccounts(t)
 	c, nodes := l.addRunningCluster(t, robot, "prod", 1, 1)
 	node, now := nodes[1], time.Now()
+	l.store.SetSampleInterval(time.Minute) // at the pace of the lab, a sample is stale after 30 seconds
 	for _, step := range []time.Duration{6 * time.Hour, 15 * time.Minute, time.Minute} {
 		for i := range 50 {
 			share := 0.4 + math.Sin(float64(i)/4)/5
