@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/extract"
@@ -175,16 +176,26 @@ func (f *nodeFinder) queryAddress(ctx context.Context, address string) (info nod
 		return info
 	}
 	defer node.Close()
-	info.err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return info.fetch(ctx, node) })
+	info.err = info.fetch(ctx, node)
 	info.Server.Name, info.facts.At = address, f.ad.Now()
 	return info
 }
 
+// fetchTimeout limits the dozen calls to a node that has answered a probe.
+const fetchTimeout = 10 * time.Second
+
 func (i *nodeInfo) fetch(ctx context.Context, node *talos.Node) error {
-	version, err := node.Version(ctx)
+	var version talos.Version
+	err := talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
+		version, err = node.Version(ctx)
+		return err
+	})
 	if err != nil {
 		return err
 	}
+
+	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
+	defer cancel()
 	identity, err := node.Identity(ctx)
 	if err != nil {
 		return err

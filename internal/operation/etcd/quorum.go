@@ -140,7 +140,8 @@ func (view View) UnsettledReason(include func(Member) bool) string {
 	return ""
 }
 
-const memberListTimeout = time.Second
+// memberListTimeout must allow for four round trips to a distant node.
+const memberListTimeout = 2 * time.Second
 
 // NotVotingReason explains why a control plane's etcd has no vote, or returns "". Until it votes, it adds nothing to the
 // cluster's fault tolerance.

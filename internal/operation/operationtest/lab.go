@@ -72,6 +72,7 @@ type Lab struct {
 	Logins        *robot.LoginTracker                   // shared by all accounts; nil gives each driver its own
 	UnreachableIP atomic.Value                          // an IP address that the manager cannot dial, although the machine is up
 	FailDial      atomic.Value                          // a func(addr string) bool that makes single dials fail
+	TalosLatency  atomic.Int64                          // nanoseconds of a round trip to the Talos API
 	WrapDriver    func(provider.Driver) provider.Driver // may be nil
 	InstallSteps  []workflow.Step                       // if not nil, these replace the steps of an install
 	options       core.Options
@@ -170,10 +171,15 @@ func (l *Lab) Dial(ctx context.Context, network, addr string) (net.Conn, error) 
 	ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 	defer cancel()
 	conn, err := l.Sim.Dial(ctx, network, addr)
-	if err == nil {
-		l.conns.Store(conn, addr)
+	if err != nil {
+		return nil, err
 	}
-	return conn, err
+	l.conns.Store(conn, addr)
+	if latency := time.Duration(l.TalosLatency.Load()); latency > 0 && strings.HasSuffix(addr, ":50000") {
+		time.Sleep(latency) // the TCP handshake
+		return &distantConn{Conn: conn, delay: latency}, nil
+	}
+	return conn, nil
 }
 
 // CloseConnections closes the manager's connections to a machine, or to all machines if name is empty.

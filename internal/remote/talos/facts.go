@@ -14,6 +14,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/resources/hardware"
 	"github.com/siderolabs/talos/pkg/machinery/resources/network"
 
+	"github.com/talos-manager/talos-manager/internal/base/panics"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -21,11 +22,20 @@ import (
 // UUID includes a META override. It also works in maintenance mode, where every client has the os:reader role (recorded from
 // 1.13; before that: ReadOnlyWithAdminOnSiderolink of internal/app/machined/pkg/controllers/runtime/maintenance_service.go).
 func (n *Node) Facts(ctx context.Context) (fleet.Facts, error) {
+	// In sequence, the calls to a distant node would outlast a probe. Each reader sets its own fields.
+	readers := []func(context.Context, *fleet.Facts) error{
+		n.readBoard, n.readMemorySize, n.readNICs, n.readGateway, n.readDisks,
+	}
 	var f fleet.Facts
-	for _, read := range []func(context.Context, *fleet.Facts) error{n.readBoard, n.readMemorySize, n.readNICs, n.readGateway, n.readDisks} {
-		if err := read(ctx, &f); err != nil {
-			return fleet.Facts{}, err
-		}
+	var wg panics.WaitGroup
+	errs := make([]error, len(readers))
+	for i, read := range readers {
+		wg.Go(func() { errs[i] = read(ctx, &f) })
+	}
+	wg.Wait()
+
+	if err := cmp.Or(errs...); err != nil {
+		return fleet.Facts{}, err
 	}
 	return f, nil
 }
