@@ -155,6 +155,11 @@ func (s *Server) RescueAddress() string {
 	return s.Address()
 }
 
+// AdoptAdvice returns the commands that record the nodes of a cluster that the manager does not know.
+func AdoptAdvice(cluster string) Advice {
+	return Advicef("%s && %s", Command("server sync", ""), Command("cluster adopt", cluster))
+}
+
 // unadoptedPrefix begins the StateReason of a server for which IsUnadopted is true.
 const unadoptedPrefix = "It runs already"
 

@@ -145,14 +145,14 @@ func (w orderWork) quotedNames(role string) (names []string) {
 	return names
 }
 
-// missingRoles returns how many control planes and workers bring the cluster to count servers. A cluster that has a control plane
-// gets workers, unless it lacks control planes only because their orders were dropped.
-func (w upWork) missingRoles(count int, bootstrapped bool) (planes, workers int) {
+// missingRoles returns how many control planes and workers bring the cluster to count servers. It fills
+// the control planes up to three, unless the user chose them, or keepsSingle is set and there is one.
+func (w upWork) missingRoles(count int, keepsSingle bool) (planes, workers int) {
 	missing, has := max(0, count-w.size()), w.countRole(client.ControlPlane)
 	chosenByHand := slices.ContainsFunc(w.withRole(client.ControlPlane, w.members), func(s client.Server) bool { return !slices.ContainsFunc(w.orders, isOrderOf(s)) })
 	replacesPlanes := slices.ContainsFunc(w.replaced, isControlPlaneOrder)
 	switch {
-	case !replacesPlanes && (chosenByHand || bootstrapped && has != 2):
+	case !replacesPlanes && (chosenByHand || keepsSingle && has != 2):
 	case count >= 3 && has+missing >= 3:
 		planes = max(0, 3-has)
 	case has == 0:
@@ -177,6 +177,9 @@ func (u *upRun) quoteMissingServers(ctx context.Context, w *upWork) (err error) 
 		}
 		return nil
 	}
+	if err := u.checkNoUncountedNodes(ctx, *w); err != nil {
+		return err
+	}
 	if err := u.ensureAccount(ctx); err != nil {
 		return err
 	}
@@ -190,13 +193,36 @@ func (u *upRun) quoteMissingServers(ctx context.Context, w *upWork) (err error) 
 	}
 
 	n := client.NewServers{Cluster: u.cluster.ID, Account: u.payingAccount(), Type: f.ServerType, Locations: f.Locations}
-	n.ControlPlanes, n.Workers = w.missingRoles(f.Count, !u.cluster.BootstrappedAt.IsZero())
+	wantsThree := u.flags.Setup.Production && u.cluster.LoadBalancer != "" // also after a recovery has left one
+	n.ControlPlanes, n.Workers = w.missingRoles(f.Count, !u.cluster.BootstrappedAt.IsZero() && !wantsThree)
 	w.request = n
 	u.proposeScheduling(n.Workers)
 	if err := u.quote(ctx, &w.orderWork, u.flags.Setup); err != nil {
 		return err
 	}
 	return u.proposeProduction(ctx, &w.orderWork)
+}
+
+// checkNoUncountedNodes keeps --count from ordering servers again that the records lack, as after a restore. It ignores
+// nodes that are not named like ordered ones.
+func (u *upRun) checkNoUncountedNodes(ctx context.Context, w upWork) error {
+	if u.cluster.BootstrappedAt.IsZero() {
+		return nil
+	}
+	h, err := u.client.ClusterHealth(ctx, u.cluster.ID)
+	var names []string
+	for _, n := range h.Kubernetes.Nodes {
+		isCounted := slices.ContainsFunc(w.members, func(s client.Server) bool { return s.Assignment.Hostname == n.Name })
+		if n.Ready && n.Server == nil && !isCounted && strings.HasPrefix(n.Name, u.cluster.Name+"-") {
+			names = append(names, n.Name)
+		}
+	}
+	if len(names) == 0 {
+		return err
+	}
+	return fleet.Errorf(fleet.Refused, "up: nothing was ordered, because --count would miss unmanaged nodes of %s: %s",
+		u.cluster.Name, term.SummarizeNames(names)).
+		WithHint("adopt them first: %s. Or add servers with server create", fleet.AdoptAdvice(u.cluster.Name))
 }
 
 func (u *upRun) payingAccount() string { return cmp.Or(u.flags.Cloud.Account, u.account.ID) }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/placement"
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
@@ -113,6 +114,7 @@ type Batch struct {
 
 	prices map[string]fleet.Price // by location; if set, each order's Agreed is the price of its first location
 	roll   fleet.GroupRoll        // its members do not count when servers are spread across locations
+	peers  []fleet.Server         // they do count, although they are in no group
 }
 
 // AddOrders stores and audits the orders of a batch. Their numbers follow the highest that was ever used, and each tries first the
@@ -151,6 +153,9 @@ func (b Batch) plan(highest int, group []fleet.Order) ([]fleet.Order, error) {
 		return nil, fleet.Errorf(fleet.Invalid, "the servers %s have no location", b.Prefix)
 	}
 	used := map[string]int{}
+	for _, s := range b.peers {
+		used[placement.CloudLocation(s.Location)]++
+	}
 	for _, order := range group {
 		stays := order.State != fleet.OrderLeaving && order.State != fleet.OrderDeleting
 		if stays && !b.roll.Includes(order.ID) {

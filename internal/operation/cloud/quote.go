@@ -75,8 +75,15 @@ func (o *Operations) quote(ctx context.Context, n client.NewServers) (q quote, e
 		return quote{}, err
 	}
 	p.Records, q.TokenWarning, q.Notes = q.setup.Records, q.setup.TokenWarning, append(q.Notes, q.setup.Notes...)
+	planes, err := o.countControlPlanes(ctx, c.ID, nil)
+	if err != nil {
+		return quote{}, err
+	}
 	for _, b := range []Batch{
-		{Count: n.ControlPlanes, Prefix: cmp.Or(n.Name, c.Name+"-control-plane"), OrderSpec: fleet.OrderSpec{Role: fleet.ControlPlane, Type: cmp.Or(n.ControlPlaneType, n.Type)}},
+		{
+			Count: n.ControlPlanes, Prefix: cmp.Or(n.Name, c.Name+"-control-plane"), peers: planes.assigned,
+			OrderSpec: fleet.OrderSpec{Role: fleet.ControlPlane, Type: cmp.Or(n.ControlPlaneType, n.Type)},
+		},
 		{Count: n.Workers, Prefix: cmp.Or(n.Name, c.Name+"-worker"), OrderSpec: fleet.OrderSpec{Role: fleet.Worker, Type: n.Type}},
 	} {
 		if b.Locations = n.Locations; b.Count == 0 {
@@ -94,9 +101,9 @@ func (o *Operations) quote(ctx context.Context, n client.NewServers) (q quote, e
 	}
 	q.Seconds = int(math.Ceil((o.Paced(creationTime) + install).Seconds()))
 
-	notes, err := o.controlPlaneNotes(ctx, p, q.Servers[:n.ControlPlanes])
+	notes := controlPlaneNotes(p, planes, q.Servers[:n.ControlPlanes])
 	q.Notes = slices.Concat(q.Notes, notes, volumeNotes(n.NewCluster, q.Servers[n.ControlPlanes:]))
-	return q, err
+	return q, nil
 }
 
 func checkCounts(n client.NewServers) error {
@@ -184,13 +191,10 @@ func (o *Operations) addToQuote(ctx context.Context, q *quote, p manage.Purchase
 }
 
 // controlPlaneNotes warns if the added control planes give less availability than users expect.
-func (o *Operations) controlPlaneNotes(
-	ctx context.Context, p manage.Purchase, added []client.QuotedServer,
-) (notes []string, err error) {
+func controlPlaneNotes(p manage.Purchase, planes controlPlanes, added []client.QuotedServer) (notes []string) {
 	c := p.Cluster
-	planes, err := o.countControlPlanes(ctx, c.ID, nil)
-	if err != nil || len(added) == 0 {
-		return nil, err
+	if len(added) == 0 {
+		return nil
 	}
 	total := planes.expected() + len(added)
 	if total%2 == 0 {
@@ -199,7 +203,7 @@ func (o *Operations) controlPlaneNotes(
 	if total >= 3 && c.HasSingleEndpoint(planes.assigned) {
 		notes = append(notes, fleet.SingleEndpointWarning(c.Name))
 	}
-	return append(notes, locationNotes(p.Catalog, planes.assigned, added)...), nil
+	return append(notes, locationNotes(p.Catalog, planes.assigned, added)...)
 }
 
 // locationNotes warns if the control planes would be too close together, or too far apart.

@@ -110,6 +110,9 @@ func (st Status) Notes() (all []string) {
 		switch {
 		case m.Learner && (m.ServerID == "" || slices.ContainsFunc(st.Servers, func(s fleet.Server) bool { return s.ID == m.ServerID && MayBeJoining(s, st.At) })):
 			all = append(all, m.Name()+" is joining as a learner, which takes up to a minute")
+		case m.ServerID == "" && !m.Running:
+			all = append(all, fmt.Sprintf("%s is not a known server of this cluster, and may be running out of the "+
+				"manager's reach. Try to adopt it first: %s", m.Name(), fleet.AdoptAdvice(st.Cluster.Name).Text))
 		case m.ServerID == "":
 			all = append(all, m.Name()+" is not a known server of this cluster")
 		}

@@ -211,6 +211,9 @@ func (r ClusterReport) Notes() (all []string) {
 		}
 	}
 	for _, n := range r.Kubernetes.Nodes {
+		if n.Ready && n.ServerID == "" {
+			all = append(all, fmt.Sprintf("%s is not a managed node (%s)", n.Name, fleet.AdoptAdvice(r.Cluster).Text))
+		}
 		if n.hasWrongProviderID {
 			all = append(all, fmt.Sprintf("%s has the provider ID of another server, which breaks load balancers (%s, then %s)",
 				n.Name, fleet.ExternalCommand("kubectl delete node %s", n.Name),

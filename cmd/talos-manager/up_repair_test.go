@@ -1,0 +1,26 @@
+package main
+
+import "testing"
+
+func TestUpRefillsTheControlPlanesOfAProductionCluster(t *testing.T) {
+	t.Parallel()
+	u := startNewUser(t)
+	const up = "talos-manager up prod --type cpx32 --location fsn1,nbg1,hel1 --count 3 --production --share-token --yes"
+	u.expect("export HCLOUD_TOKEN="+u.lab.token+"; "+up, 0)
+
+	u.expect("talos-manager server destroy prod-control-plane-3 --yes --wait", 0)
+	u.expect(up+" --dry-run", 0, "1 × cpx32 in hel1")
+	u.expect("talos-manager server destroy prod-control-plane-2 --yes --wait", 0)
+	u.expect("talos-manager backup create before.db", 0)
+	u.expect(up, 0, "control planes prod-control-plane-4, prod-control-plane-5", "is healthy: 3 nodes")
+	u.expect("talos-manager server list --cluster prod -o json", 0, "fsn1", "nbg1", "hel1")
+
+	u.killManager()
+	u.expect("rm "+u.dataDir+"/talos-manager.db* && talos-manager backup restore before.db --data-dir "+u.dataDir, 0)
+	const adopt = "talos-manager server sync && talos-manager cluster adopt prod"
+	u.expect(up, 6, "prod-control-plane-4, prod-control-plane-5", adopt)
+	u.expect("talos-manager cluster health prod || true", 0, adopt)
+	u.expect("talos-manager etcd status prod", 1, adopt)
+	u.expect(adopt+" && "+up, 0, "is healthy: 3 nodes")
+	u.expectOrdered(5)
+}
