@@ -1,6 +1,9 @@
 package main
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func TestUpRefillsTheControlPlanesOfAProductionCluster(t *testing.T) {
 	t.Parallel()
@@ -20,7 +23,10 @@ func TestUpRefillsTheControlPlanesOfAProductionCluster(t *testing.T) {
 	const adopt = "talos-manager server sync && talos-manager cluster adopt prod"
 	u.expect(up, 6, "prod-control-plane-4, prod-control-plane-5", adopt)
 	u.expect("talos-manager cluster health prod || true", 0, adopt)
-	u.expect("talos-manager etcd status prod", 1, adopt)
+	if out := u.expect("talos-manager etcd status prod", 1, adopt); strings.Contains(out, "cluster recover") {
+		t.Errorf("it suggests recovering a healthy etcd:\n%s", out)
+	}
 	u.expect(adopt+" && "+up, 0, "is healthy: 3 nodes")
 	u.expectOrdered(5)
+	u.expect("for i in 4 5; do talos-manager orphan adopt prod-control-plane-$i; done; talos-manager down prod --yes", 0)
 }

@@ -167,6 +167,8 @@ func (d *diagnosis) isTentative(f fleet.Fault) bool {
 	switch {
 	case f.Check == fleet.FaultTaint && f.Urgent && !d.isBusy(f.ServerID): // no restart causes it
 		return false
+	case f.Detail.Code == fleet.NoQuorum && slices.ContainsFunc(d.down, d.isFailedControlPlane):
+		return false
 	case f.Stage != fleet.StageSeen:
 		return f.Stage == fleet.StageExpected
 	case f.Detail.Code == fleet.Firewalled && f.ServerID != "": // Kubernetes lists a dead node as Ready for most of a minute
@@ -176,6 +178,11 @@ func (d *diagnosis) isTentative(f fleet.Fault) bool {
 	}
 	op := d.Latest[f.ServerID]
 	return op != nil && op.State == fleet.Succeeded && verb.ByKind(op.Kind).StopsNode && d.Now.Sub(op.FinishedAt) < settleTime
+}
+
+// isFailedControlPlane reports whether n is a control plane that no operation has taken down.
+func (d *diagnosis) isFailedControlPlane(n downNode) bool {
+	return n.isControlPlane() && !n.shutDown && !d.isOperatedOn(n)
 }
 
 // isBusy reports whether an operation is working on the server or its whole cluster. For "", any server counts.

@@ -65,6 +65,9 @@ func (st Status) Problems() (all []string) {
 		all = append(all, fmt.Sprintf("%s runs a separate etcd cluster, because it was interrupted while joining. To rejoin it: %s", s.Name, fleet.Command("server renew-etcd", s.Ref())))
 	case h.Split:
 		all = append(all, "control planes list different members: etcd may be split. Find the cause before you change anything")
+	case st.Problem == "" && slices.ContainsFunc(st.Members, isUnknownAndSilent): // the leader proves the quorum
+		all = append(all, "members on unknown servers may be running out of the manager's reach. Try to adopt them first: "+
+			fleet.AdoptAdvice(st.Cluster.Name).Text)
 	case h.Running < h.Quorum:
 		all = append(all, fmt.Sprintf("there is no quorum: %d of %d members are running, %d are needed. Bring back a missing member: %s. If none comes back: %s", h.Running, h.Voters, h.Quorum, fleet.Command("cluster health", st.Cluster.Name), fleet.Command("cluster recover", st.Cluster.Name)))
 	}
@@ -85,6 +88,8 @@ func (st Status) Problems() (all []string) {
 	}
 	return all
 }
+
+func isUnknownAndSilent(m Member) bool { return m.ServerID == "" && m.Problem != "" && !m.Learner }
 
 func downReasonSuffix(m Member) string {
 	switch {
@@ -110,9 +115,6 @@ func (st Status) Notes() (all []string) {
 		switch {
 		case m.Learner && (m.ServerID == "" || slices.ContainsFunc(st.Servers, func(s fleet.Server) bool { return s.ID == m.ServerID && MayBeJoining(s, st.At) })):
 			all = append(all, m.Name()+" is joining as a learner, which takes up to a minute")
-		case m.ServerID == "" && !m.Running:
-			all = append(all, fmt.Sprintf("%s is not a known server of this cluster, and may be running out of the "+
-				"manager's reach. Try to adopt it first: %s", m.Name(), fleet.AdoptAdvice(st.Cluster.Name).Text))
 		case m.ServerID == "":
 			all = append(all, m.Name()+" is not a known server of this cluster")
 		}

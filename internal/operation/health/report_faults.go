@@ -212,7 +212,7 @@ func (r ClusterReport) Notes() (all []string) {
 	}
 	for _, n := range r.Kubernetes.Nodes {
 		if n.Ready && n.ServerID == "" {
-			all = append(all, fmt.Sprintf("%s is not a managed node (%s)", n.Name, fleet.AdoptAdvice(r.Cluster).Text))
+			all = append(all, n.Name+" matches no installed server. To adopt it: "+fleet.AdoptAdvice(r.Cluster).Text)
 		}
 		if n.hasWrongProviderID {
 			all = append(all, fmt.Sprintf("%s has the provider ID of another server, which breaks load balancers (%s, then %s)",

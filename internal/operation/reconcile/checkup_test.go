@@ -11,6 +11,8 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
+	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/health"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
@@ -157,6 +159,27 @@ func TestDeadServersAreNotReadyWithoutAQuorum(t *testing.T) {
 			if s := l.server(t, name); s.State != want {
 				t.Errorf("%s is %s: %s", name, s.State, s.StateReason)
 			}
+		}
+	})
+}
+
+func TestAFirewallUpdateDoesNotHideALostQuorum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, ctx := newLab(t), t.Context()
+		c := l.installCluster(t, "control-plane-2", "control-plane-3")
+		l.machine(t, "control-plane-2").CutPower()
+		time.Sleep(5 * time.Second)
+		must(t, l.ReconcileNodes(ctx))
+
+		update := fleet.Operation{ID: fleet.NewID(), Kind: verb.Firewall.Kind, Actor: "test", ClusterID: c.ID}
+		must(t, l.Store.CreateOperation(ctx, update, []byte("{}")))
+		_, err := l.Store.ClaimOperation(ctx, update.ID, "another replica", time.Now(), time.Hour)
+		must(t, err)
+		l.machine(t, "control-plane-3").CutPower()
+		l.minutelyCheckup(t, c)()
+		causes, err := manage.LoadCauses(ctx, l.Store, c.ID)
+		if err != nil || len(causes) == 0 || !causes[0].IsOutage() {
+			t.Errorf("got %+v, %v", causes, err)
 		}
 	})
 }
