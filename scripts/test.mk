@@ -51,7 +51,7 @@ tools: machine-parts
 	time for tool in $(if $(TALOS_MANAGER_KUBE_APISERVER),,kube-apiserver) pebble helm; do \
 		GOFLAGS="$$GOFLAGS $(less_inlining)" bash tools/$$tool/build.sh || exit; done
 
-# It has no timeouts, so it can make do with the CPU time that waiting tests leave.
+# It has no timeouts, so it yields to the other jobs. With autogroup (see test/run), nice only makes it yield to builds.
 lint: packages
 	time nice -n 19 bash scripts/lint.sh
 

@@ -12,7 +12,9 @@ func TestUpRefillsTheControlPlanesOfAProductionCluster(t *testing.T) {
 	u.expect("export HCLOUD_TOKEN="+u.lab.token+"; "+up, 0)
 
 	u.expect("talos-manager server destroy prod-control-plane-3 --yes --wait", 0)
-	u.expect(up+" --dry-run", 0, "1 × cpx32 in hel1")
+	if out := u.expect(up+" --dry-run", 0, "1 × cpx32 in hel1"); strings.Contains(out, "has no worker") {
+		t.Errorf("up warns although the control planes accept pods:\n%s", out)
+	}
 	u.expect("talos-manager server destroy prod-control-plane-2 --yes --wait", 0)
 	u.expect("talos-manager backup create before.db", 0)
 	u.expect(up, 0, "control planes prod-control-plane-4, prod-control-plane-5", "is healthy: 3 nodes")
@@ -27,6 +29,11 @@ func TestUpRefillsTheControlPlanesOfAProductionCluster(t *testing.T) {
 		t.Errorf("it suggests recovering a healthy etcd:\n%s", out)
 	}
 	u.expect(adopt+" && "+up, 0, "is healthy: 3 nodes")
+
+	u.expect("for n in 1 4 5; do talos-manager server poweroff prod-control-plane-$n --lose-quorum --yes --wait; done", 0)
+	const check = "talos-manager cluster health prod"
+	u.expect(up+" --count 4", 6, "nothing was ordered", "Kubernetes API", check)
+	u.expect(check, 1, "powered off")
 	u.expectOrdered(5)
 	u.expect("for i in 4 5; do talos-manager orphan adopt prod-control-plane-$i; done; talos-manager down prod --yes", 0)
 }

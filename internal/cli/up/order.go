@@ -177,7 +177,7 @@ func (u *upRun) quoteMissingServers(ctx context.Context, w *upWork) (err error) 
 		}
 		return nil
 	}
-	if err := u.checkNoUncountedNodes(ctx, *w); err != nil {
+	if err := u.inspectBeforeOrdering(ctx, w); err != nil {
 		return err
 	}
 	if err := u.ensureAccount(ctx); err != nil {
@@ -203,22 +203,38 @@ func (u *upRun) quoteMissingServers(ctx context.Context, w *upWork) (err error) 
 	return u.proposeProduction(ctx, &w.orderWork)
 }
 
-// checkNoUncountedNodes keeps --count from ordering servers again that the records lack, as after a restore. It ignores
-// nodes that are not named like ordered ones.
-func (u *upRun) checkNoUncountedNodes(ctx context.Context, w upWork) error {
+// inspectBeforeOrdering checks that a bootstrapped cluster needs new servers and can admit them. It sets w.acceptsPods.
+func (u *upRun) inspectBeforeOrdering(ctx context.Context, w *upWork) error {
 	if u.cluster.BootstrappedAt.IsZero() {
 		return nil
 	}
 	h, err := u.client.ClusterHealth(ctx, u.cluster.ID)
+	if err != nil {
+		return err
+	}
+	k := h.Kubernetes
+	mayBeStarting := len(w.running) > 0 || w.operation.ID != "" && w.operation.Err() == nil
+	if k.Problem != "" && !mayBeStarting {
+		return fleet.Errorf(fleet.Refused, "up: nothing was ordered, because the Kubernetes API of %s is unreachable: %s",
+			u.cluster.Name, k.Problem).
+			WithHint("new servers need it to join. Find the cause: %s", fleet.Command("cluster health", u.cluster.Name))
+	}
+	w.acceptsPods = len(k.Nodes) > 0 && k.SchedulingWarning == ""
+	return u.checkNoUncountedNodes(*w, k.Nodes)
+}
+
+// checkNoUncountedNodes keeps --count from ordering servers again that the records lack, as after a restore. It ignores
+// nodes that are not named like ordered ones.
+func (u *upRun) checkNoUncountedNodes(w upWork, nodes []client.KubernetesNode) error {
 	var names []string
-	for _, n := range h.Kubernetes.Nodes {
+	for _, n := range nodes {
 		isCounted := slices.ContainsFunc(w.members, func(s client.Server) bool { return s.Assignment.Hostname == n.Name })
 		if n.Ready && n.Server == nil && !isCounted && strings.HasPrefix(n.Name, u.cluster.Name+"-") {
 			names = append(names, n.Name)
 		}
 	}
 	if len(names) == 0 {
-		return err
+		return nil
 	}
 	return fleet.Errorf(fleet.Refused, "up: nothing was ordered, because --count would miss unmanaged nodes of %s: %s",
 		u.cluster.Name, term.SummarizeNames(names)).

@@ -77,7 +77,7 @@ func (u *upRun) roleWarnings(w upWork) (warnings []string) {
 	case planes >= 3 && w.quote.NewCluster && !s.CreateLoadBalancer:
 		warnings = append(warnings, "To start with an API load balancer, add --create-load-balancer to this command.")
 	}
-	if w.countRole(client.Worker) > 0 || s.ScheduleOnControlPlanes {
+	if w.countRole(client.Worker) > 0 || s.ScheduleOnControlPlanes || w.acceptsPods {
 		return warnings
 	}
 

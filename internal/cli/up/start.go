@@ -25,6 +25,7 @@ type upWork struct {
 	unavailable []client.Server    // members that up never installs
 
 	wasDestroyed bool
+	acceptsPods  bool                // a running node accepts ordinary pods
 	setsEndpoint bool                // the cluster has none, and gets it from this run
 	preview      client.AssignResult // set with setsEndpoint
 }
