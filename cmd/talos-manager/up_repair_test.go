@@ -28,12 +28,16 @@ func TestUpRefillsTheControlPlanesOfAProductionCluster(t *testing.T) {
 	if out := u.expect("talos-manager etcd status prod", 1, adopt); strings.Contains(out, "cluster recover") {
 		t.Errorf("it suggests recovering a healthy etcd:\n%s", out)
 	}
+	const adoptOrphan = "talos-manager orphan adopt prod-control-plane-"
+	u.expect(adoptOrphan+"4 --yes", 0, "talos-manager cluster adopt CLUSTER")
 	u.expect(adopt+" && "+up, 0, "is healthy: 3 nodes")
+	u.expect("talos-manager down prod --yes", 6, adoptOrphan+"5")
+	u.expect(adoptOrphan+"5 --yes", 0)
 
 	u.expect("for n in 1 4 5; do talos-manager server poweroff prod-control-plane-$n --lose-quorum --yes --wait; done", 0)
 	const check = "talos-manager cluster health prod"
 	u.expect(up+" --count 4", 6, "nothing was ordered", "Kubernetes API", check)
 	u.expect(check, 1, "powered off")
 	u.expectOrdered(5)
-	u.expect("for i in 4 5; do talos-manager orphan adopt prod-control-plane-$i; done; talos-manager down prod --yes", 0)
+	u.expect("talos-manager down prod --yes", 0)
 }

@@ -110,10 +110,14 @@ func (p *program) takeOverLeftover(ctx context.Context, c *client.Client, s clie
 			return err
 		}
 	}
-	if _, err := c.TakeOverLeftover(ctx, s.Account.ID, s.ID, client.LeftoverConsent{Name: s.Name}); err != nil {
+	adopted, err := c.TakeOverLeftover(ctx, s.Account.ID, s.ID, client.LeftoverConsent{Name: s.Name})
+	if err != nil {
 		return err
 	}
 	p.Notef("server %s adopted", s.Name)
+	if server, err := c.Server(ctx, adopted.ID); err == nil && server.Assignment == nil {
+		p.Notef("It is unassigned. If it is a running node, also run: %s", fleet.AdoptAdvice("CLUSTER").Text)
+	}
 	return nil
 }
 

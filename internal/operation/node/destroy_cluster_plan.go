@@ -96,13 +96,22 @@ func (o *Operations) findDoomed(ctx context.Context, req destroyClusterRequest) 
 		case req.Options.Wipe:
 			d.Wipe = append(d.Wipe, doomed)
 		default:
-			return d, fleet.Errorf(fleet.Refused, "cluster %s has server %s, which the manager does not delete: %s",
-				c.Name, s.Name, own.whyNot).
-				WithHint("nothing was changed. Add --wipe to reset and unassign such servers, or detach them first")
+			return d, undeletableError(c, s, own)
 		}
 	}
 	err = o.addUnassignedOrders(ctx, c, &d)
 	return d, err
+}
+
+func undeletableError(c fleet.Cluster, s fleet.Server, own ownership) error {
+	const wipe = "nothing was changed. Add --wipe to reset and unassign such servers, or detach them first"
+	err := fleet.Errorf(fleet.Refused, "cluster %s has server %s, which the manager does not delete: %s",
+		c.Name, s.Name, own.whyNot)
+	if s.Provider != fleet.HetznerCloud || own.order.ID != "" {
+		return err.WithHint(wipe)
+	}
+	return err.WithHint("%s. If a restore lost its order, let the manager delete it: %s",
+		wipe, fleet.Command("orphan adopt", s.Name))
 }
 
 // addUnassignedOrders adds the orders that have no server yet, or whose server never became a member.
