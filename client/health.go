@@ -82,7 +82,7 @@ type KubernetesNode struct {
 	Labels map[string]string `json:"labels,omitempty"`
 }
 
-// ClusterHealth checks a cluster's nodes and Kubernetes API now. It takes a few seconds at most.
+// ClusterHealth checks a cluster's nodes and Kubernetes API now. It takes longer if they do not respond.
 func (c *Client) ClusterHealth(ctx context.Context, ref string) (ClusterHealth, error) {
 	return call[ClusterHealth](ctx, c, http.MethodGet, apiPath("/clusters/%s/health", ref), nil, nil)
 }

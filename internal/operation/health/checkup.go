@@ -43,7 +43,7 @@ func Check(ctx context.Context, r *operation.Runner, cluster fleet.Cluster) (all
 	if err != nil {
 		return nil, report, err
 	}
-	unapproved, checked, err := unapprovedCSRFaults(ctx, r, cluster)
+	unapproved, checked, err := unapprovedCSRFaults(ctx, r, cluster, report)
 	if err != nil {
 		return nil, report, err
 	}

@@ -71,7 +71,12 @@ func recordedAddresses(s fleet.Server) (all []netip.Addr) {
 
 // unapprovedCSRFaults reports the kubelet certificate requests that we do not approve. checked is false if the requests could
 // not be listed; another check reports that.
-func unapprovedCSRFaults(ctx context.Context, r *operation.Runner, cluster fleet.Cluster) (all []fleet.Fault, checked bool, err error) {
+func unapprovedCSRFaults(
+	ctx context.Context, r *operation.Runner, cluster fleet.Cluster, report ClusterReport,
+) (all []fleet.Fault, checked bool, err error) {
+	if report.Kubernetes.Problem != "" { // another request would only time out again
+		return nil, false, nil
+	}
 	k, err := r.Kubernetes(ctx, cluster.ID)
 	if err != nil {
 		return nil, false, nil

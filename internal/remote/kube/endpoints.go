@@ -5,8 +5,11 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"net"
 	"time"
+
+	utilnet "k8s.io/apimachinery/pkg/util/net"
 )
 
 // Dial opens a connection, as net.Dialer does.
@@ -21,6 +24,9 @@ type apiEndpoints struct {
 
 // headStart is how long one address is tried alone before the next is dialed too.
 const headStart = 300 * time.Millisecond
+
+// errClosedAtOnce replaces errors that client-go retries for ten seconds, although every address has been tried.
+var errClosedAtOnce = errors.New("the endpoint closed the connection: a load balancer may have no healthy target")
 
 // dialFirst returns the first connection whose peer presents the API server's certificate.
 func (e *apiEndpoints) dialFirst(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -70,6 +76,9 @@ func (e *apiEndpoints) dialFirst(ctx context.Context, network, addr string) (net
 		}
 	}
 
+	if utilnet.IsProbableEOF(firstErr) || utilnet.IsConnectionReset(firstErr) {
+		return nil, errClosedAtOnce
+	}
 	return nil, firstErr
 }
 
