@@ -132,7 +132,7 @@ func (view View) UnsettledReason(include func(Member) bool) string {
 		case m.Learner || m.Hostname == "":
 			return name + " is still a learner"
 		case !m.Running:
-			return name + " is not running"
+			return describeDown(m)
 		case m.IsLagging():
 			return fmt.Sprintf("%s is %d changes behind", name, m.Behind)
 		}

@@ -78,9 +78,10 @@ func (st Status) Problems() (all []string) {
 		case m.Learner && server >= 0 && !MayBeJoining(st.Servers[server], st.At):
 			all = append(all, fmt.Sprintf("%s is a learner. If it joined more than a minute ago, it is stuck and blocks other joins: %s", m.Name(), fleet.Command("server renew-etcd", st.Servers[server].Ref())))
 		case !m.Running && st.LooksRemovable(m):
-			all = append(all, fmt.Sprintf("%s is not running%s. If its server is permanently lost: %s", m.Name(), downReasonSuffix(m), fleet.Command("etcd remove", st.Cluster.Name, st.memberRef(m))))
+			all = append(all, fmt.Sprintf("%s. If its server is permanently lost: %s",
+				describeDown(m)+downReasonSuffix(m), fleet.Command("etcd remove", st.Cluster.Name, st.memberRef(m))))
 		case !m.Running && !m.Learner:
-			all = append(all, m.Name()+" is not running"+downReasonSuffix(m))
+			all = append(all, describeDown(m)+downReasonSuffix(m))
 		}
 		for _, kind := range m.Alarms {
 			all = append(all, st.describeAlarm(m, kind))
@@ -90,6 +91,14 @@ func (st Status) Problems() (all []string) {
 }
 
 func isUnknownAndSilent(m Member) bool { return m.ServerID == "" && m.Problem != "" && !m.Learner }
+
+// describeDown describes a member that does not count as running. One on an unknown server may run at a private address.
+func describeDown(m Member) string {
+	if isUnknownAndSilent(m) {
+		return m.Name() + " is unreachable"
+	}
+	return m.Name() + " is not running"
+}
 
 func downReasonSuffix(m Member) string {
 	switch {

@@ -237,3 +237,22 @@ func TestEtcdProblemsNameTheCommandThatFixesThem(t *testing.T) {
 		}
 	}
 }
+
+func TestASilentMemberOnAnUnknownServerIsReportedAsUnreachable(t *testing.T) {
+	t.Parallel()
+	view := etcd.View{Members: []etcd.Member{
+		{Hostname: "a", ServerID: "a", Running: true, Leader: true},
+		{Hostname: "b", ServerID: "b", Running: true},
+		{Hostname: "c", Problem: "no answer in time"},
+	}}
+	status := etcd.Status{View: view, Health: health.ClusterReport{Members: view.Members}.EtcdHealth()}
+	problems := strings.Join(status.Problems(), "\n")
+	for _, want := range []string{"cluster adopt", "c is unreachable (no answer in time)"} {
+		if !strings.Contains(problems, want) {
+			t.Errorf("Problems() = %q, want %q in it", problems, want)
+		}
+	}
+	if got, want := view.UnsettledReason(func(etcd.Member) bool { return true }), "c is unreachable"; got != want {
+		t.Errorf("UnsettledReason() = %q, want %q", got, want)
+	}
+}
