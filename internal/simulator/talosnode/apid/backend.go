@@ -109,12 +109,14 @@ func (s *Server) newRemoteBackend(target string) *backend {
 		}
 		retry := backoff.DefaultConfig
 		retry.BaseDelay, retry.MaxDelay = s.options.toRealDuration(retry.BaseDelay), s.options.toRealDuration(15*time.Second)
+		// A TLS handshake is no faster in a fast world.
+		connectTimeout := max(s.options.toRealDuration(20*time.Second), 2*time.Second)
 		return grpc.NewClient("passthrough:///"+net.JoinHostPort(target, Port),
 			grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
 				return s.options.Dial(ctx, "tcp", addr)
 			}),
 			grpc.WithTransportCredentials(credentials.NewTLS(config)),
-			grpc.WithConnectParams(grpc.ConnectParams{Backoff: retry, MinConnectTimeout: s.options.toRealDuration(20 * time.Second)}),
+			grpc.WithConnectParams(grpc.ConnectParams{Backoff: retry, MinConnectTimeout: connectTimeout}),
 			callOptions())
 	}}
 }

@@ -99,7 +99,9 @@ func startAPI(t *testing.T, w *world.World, ca *testCA, address string, o apid.O
 		return &tls.Config{Certificates: []tls.Certificate{*clientCert}, RootCAs: ca.pool()}, nil
 	}
 	o.IsLocal = func(target string) bool { return target == address }
-	o.Dial = dialer(w)
+	if o.Dial == nil {
+		o.Dial = dialer(w)
+	}
 	l, err := w.Net.Listen(net.JoinHostPort(address, apid.Port))
 	if err != nil {
 		t.Fatal(err)

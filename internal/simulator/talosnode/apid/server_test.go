@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cosi-project/runtime/api/v1alpha1"
@@ -241,4 +242,28 @@ func TestImpersonatorGetsTheRolesItNames(t *testing.T) {
 			t.Errorf("%s: %v, want %v", c.reason, err, c.want)
 		}
 	}
+}
+
+func TestForwardingWaitsForASlowConnectionInAFastWorld(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := world.New(world.Options{Speed: 100})
+		t.Cleanup(w.Close)
+		ca := newTestCA(t)
+		options := apid.Options{
+			CanForward:   true,
+			RealDuration: w.RealDuration,
+			Register:     func(r grpc.ServiceRegistrar) { machine.RegisterMachineServiceServer(r, stubNode{}) },
+			Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
+				time.Sleep(time.Second)
+				return w.Net.DialContext(ctx, network, addr)
+			},
+		}
+		startAPI(t, w, ca, "10.5.0.2", options)
+		startAPI(t, w, ca, "10.5.0.3", options)
+
+		c := newOfficialClient(t, w, ca, "10.5.0.2")
+		if _, err := c.Version(client.WithNode(t.Context(), "10.5.0.3")); err != nil {
+			t.Fatal(err)
+		}
+	})
 }
