@@ -15,6 +15,7 @@ func (m *Machine) CheckRescueSystem(ctx context.Context, t testing.TB) {
 	c := checker{t, ctx, m}
 	c.checkResemblesHetzner()
 	c.checkDial()
+	c.checkOutput("grep -w cx16 /proc/cpuinfo || echo CMPXCHG16B is off", "CMPXCHG16B is off") // see cpuModel
 }
 
 // checker runs test commands in a machine's rescue system.

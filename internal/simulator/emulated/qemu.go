@@ -21,6 +21,11 @@ const clockArg = "tsc_early_khz=3000000"
 // rescueCmdline is the kernel command line of the rescue system. Hetzner's NIC is always eth0.
 const rescueCmdline = "console=ttyS0 net.ifnames=0 panic=-1 " + KernelArgs
 
+// cpuModel has no newer vector instructions, which are slower to emulate than plain code, and no CMPXCHG16B.
+// In QEMU 7.2, that instruction can corrupt the flags register after an interrupt, and the kernel then panics with a
+// double fault in its slab allocator.
+const cpuModel = "qemu64,cx16=off"
+
 // qemuArgs returns QEMU's arguments for the next boot. Descriptor 3 is the monitor socket.
 func (m *Machine) qemuArgs(rescue bool) []string {
 	o := m.options
@@ -28,7 +33,7 @@ func (m *Machine) qemuArgs(rescue bool) []string {
 		"-name", o.Name, "-nodefaults", "-no-user-config", "-display", "none", "-serial", "stdio", "-no-reboot",
 		"-chardev", "socket,id=qmp,fd=3", "-mon", "chardev=qmp,mode=control",
 		"-machine", "q35,graphics=off", "-accel", "tcg,tb-size=512", "-smp", "1", "-m", strconv.Itoa(o.MemoryMB),
-		"-cpu", "qemu64", // newer vector instructions are slower to emulate than plain code
+		"-cpu", cpuModel,
 		"-device", "virtio-rng-pci",
 		"-smbios", "type=0,vendor=American Megatrends Inc.,version=1.0",
 		"-smbios", appendOptions("type=1", "manufacturer", o.Manufacturer, "product", o.Product, "serial", o.Serial, "uuid", o.UUID),
