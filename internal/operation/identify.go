@@ -84,27 +84,31 @@ type RunningNode struct {
 
 // IdentifyNode queries the machine at the server's address, using the cluster's certificates.
 func (r *Runner) IdentifyNode(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (n RunningNode, err error) {
-	err = r.WithClusterNode(ctx, cluster, s, func(ctx context.Context, node *talos.Node) error {
-		version, err := node.Version(ctx)
-		if err != nil {
-			return err
-		}
-		if n.Identity, err = node.Identity(ctx); err != nil {
-			return err
-		}
-		if n.KubernetesName, err = node.KubernetesNodeName(ctx); err != nil {
-			return err
-		}
-		services, err := node.Services(ctx)
-		if err != nil {
-			return err
-		}
-		n.Talos, n.Role = version.Tag, fleet.Worker
-		if slices.ContainsFunc(services, func(s talos.Service) bool { return s.ID == "etcd" }) {
-			n.Role = fleet.ControlPlane
-		}
-		return nil
-	})
+	node, err := r.ConnectWith(ctx, cluster, s)
+	if err != nil {
+		return n, err
+	}
+	defer node.Close()
+	version, err := node.ProbeVersion(ctx)
+	if err != nil {
+		return n, err
+	}
 
-	return n, err
+	ctx, cancel := context.WithTimeout(ctx, talos.FetchTimeout)
+	defer cancel()
+	if n.Identity, err = node.Identity(ctx); err != nil {
+		return n, err
+	}
+	if n.KubernetesName, err = node.KubernetesNodeName(ctx); err != nil {
+		return n, err
+	}
+	services, err := node.Services(ctx)
+	if err != nil {
+		return n, err
+	}
+	n.Talos, n.Role = version.Tag, fleet.Worker
+	if slices.ContainsFunc(services, func(s talos.Service) bool { return s.ID == "etcd" }) {
+		n.Role = fleet.ControlPlane
+	}
+	return n, nil
 }

@@ -8,7 +8,6 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/extract"
@@ -181,20 +180,13 @@ func (f *nodeFinder) queryAddress(ctx context.Context, address string) (info nod
 	return info
 }
 
-// fetchTimeout limits the dozen calls to a node that has answered a probe.
-const fetchTimeout = 10 * time.Second
-
 func (i *nodeInfo) fetch(ctx context.Context, node *talos.Node) error {
-	var version talos.Version
-	err := talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
-		version, err = node.Version(ctx)
-		return err
-	})
+	version, err := node.ProbeVersion(ctx)
 	if err != nil {
 		return err
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
+	ctx, cancel := context.WithTimeout(ctx, talos.FetchTimeout)
 	defer cancel()
 	identity, err := node.Identity(ctx)
 	if err != nil {

@@ -263,3 +263,13 @@ func WithProbeTimeout(ctx context.Context, f func(context.Context) error) error 
 	defer cancel()
 	return f(ctx)
 }
+
+// FetchTimeout limits a series of up to a dozen queries to a node that has answered ProbeVersion.
+const FetchTimeout = 10 * time.Second
+
+// ProbeVersion is Version with the timeout of a probe.
+func (n *Node) ProbeVersion(ctx context.Context) (Version, error) {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	return n.Version(ctx)
+}
