@@ -41,12 +41,18 @@ const password = "correct horse"
 // sharedSecrets is one secrets bundle for all scripts.
 var sharedSecrets = sync.OnceValues(func() ([]byte, error) { return machineconfig.QuickSecrets(machineconfig.NewestTalos(), time.Now()) })
 
+// liveSlots limits the live scripts that run at once. Their managers and simulated nodes share this process, which has
+// one CPU in make test-integration. With more of them, probes of healthy nodes time out on a busy machine.
+var liveSlots = make(chan struct{}, 2)
+
 // setup gives a script a manager on a simulated Hetzner with two Cloud and two dedicated servers, plus a user's files and
 // variables. The engine only runs in scripts named live-…; the others use the command "journal".
 func setup(env *testscript.Env) error {
 	isLive := strings.HasPrefix(filepath.Base(env.WorkDir), "script-live-")
 	if isLive {
 		tier.Integration(env.T().(testing.TB), tier.Slow)
+		liveSlots <- struct{}{}
+		env.Defer(func() { <-liveSlots })
 	}
 	if filepath.Base(env.WorkDir) == "script-operation" { // it runs script(1) of util-linux
 		tier.Integration(env.T().(testing.TB), tier.Tools)
