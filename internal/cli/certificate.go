@@ -106,6 +106,7 @@ func (p *program) cachedCertificate(ctx context.Context, r certificateRequest) (
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, &client.Error{
 		Kind: client.Unavailable, Message: fmt.Sprintf("the manager at %s did not respond within %s", r.manager.URL, timeout),
+		Err: os.ErrDeadlineExceeded,
 	})
 	defer cancel()
 

@@ -43,7 +43,7 @@ func AddHint(err error) error {
 	switch {
 	case e.Kind == client.Unauthorized && (e.Hint == "" || e.Message == "log in first"): // other such errors concern a provider's credentials
 		e.Hint, e.Err = loginHint, ErrNotLoggedIn
-	case e.Kind == client.Unavailable && e.Status == 0:
+	case e.Kind == client.Unavailable && e.Err != nil: // without a client-side cause, the manager has responded
 		e.Hint = "is the manager running? Start it with talos-manager serve, or select another with --url"
 	}
 	return err
