@@ -16,11 +16,11 @@ export CGO_ENABLED := 0
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -gcflags=all=-dwarf=false
 
 # Compilers, linters and tests need a seventh less CPU time if they collect garbage less often.
-build lint soak test test-integration: export GOGC = 400
-build lint soak test test-integration: export GOMEMLIMIT = 3GiB
-test test-integration: export TMPDIR := $(shell sh scripts/tmpdir.sh)
+build lint soak test test-integration test-nightly: export GOGC = 400
+build lint soak test test-integration test-nightly: export GOMEMLIMIT = 3GiB
+test test-integration test-nightly: export TMPDIR := $(shell sh scripts/tmpdir.sh)
 
-.PHONY: demo test test-integration soak e2e e2e-hetzner build release bench lint generate screenshots clean
+.PHONY: demo test test-integration test-nightly soak e2e e2e-hetzner build release bench lint generate screenshots clean
 
 demo: build ## install a cluster on a simulated Hetzner, without an account
 	bin/talos-manager demo
@@ -32,6 +32,9 @@ test: ## vet and the short tests; needs only Go. PKG and RUN select tests
 
 test-integration: test ## the linters and all other tests; installs their tools. JOB selects jobs of scripts/test.mk
 	$(MAKE) -f scripts/test.mk --no-print-directory --silent --keep-going --jobs=4 $(JOB)
+
+test-nightly: test ## what CI leaves out: the live CLI scripts of older releases, and further lifecycle runs
+	$(MAKE) -f scripts/test.mk --no-print-directory --silent nightly
 
 soak: ## the lifecycle test with new seeds: FOR=30m, DB=sqlite or postgres; SEED=N replays one
 	$(GO) test -v -vet=off -timeout 0 -run '^TestLifecycle$$' ./cmd/talos-manager \

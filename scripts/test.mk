@@ -1,6 +1,6 @@
 # The jobs of make test-integration, and what each needs. They run the tests that make test has left to them; see test/run.
 jobs = lint qemu general race lifecycle
-.PHONY: all packages compile-race machine-parts tools $(jobs)
+.PHONY: all packages compile-race machine-parts tools nightly $(jobs)
 all: $(jobs)
 
 # In a whole run, no test starts until everything is compiled: compilers starve tests that have real-time limits.
@@ -70,3 +70,7 @@ race: compile-race tools
 
 lifecycle: packages
 	$(run) lifecycle $(test_flags) -cpu 2
+
+# Only make test-nightly runs this job.
+nightly: tools
+	$(run) nightly $(test_flags) -cpu 2

@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -20,9 +21,10 @@ const (
 	qemu         job = "qemu"
 	lifecycle    job = "lifecycle"
 	general      job = "general"
+	nightly      job = "nightly"
 )
 
-var jobs = []job{racePackages, raceTests, qemu, lifecycle, general}
+var jobs = []job{racePackages, raceTests, qemu, lifecycle, general, nightly}
 
 // plan has the names of each job's tests, by package. An empty name means the whole package.
 type plan map[job]map[string][]string
@@ -41,6 +43,8 @@ func newPlan(needs map[testID][]tier.Need) plan {
 			j = racePackages
 		case slices.Contains(needs[testID{id.Package, top}], tier.RaceDetector):
 			j = raceTests
+		case slices.Contains(own, tier.Nightly):
+			j = nightly
 		case slices.Contains(own, tier.QEMU):
 			j = qemu
 		case slices.Contains(own, tier.Lifecycle):
@@ -50,6 +54,13 @@ func newPlan(needs map[testID][]tier.Need) plan {
 		slices.Sort(p[j][id.Package])
 	}
 	return p
+}
+
+// tests returns the sorted names of a job's tests.
+func (p plan) tests(j job) []string {
+	names := slices.Concat(slices.Collect(maps.Values(p[j]))...)
+	slices.Sort(names)
+	return names
 }
 
 // runPattern returns the value of -run that selects exactly these tests, with their subtests.

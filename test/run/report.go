@@ -123,11 +123,11 @@ func (r *report) isEmpty() bool {
 	return true
 }
 
-// summary names what a short run has left to the integration tier.
+// summary names what a short run has left to other targets.
 func (r *report) summary() string {
 	counts := map[tier.Need]int{}
 	for _, needs := range r.needs {
-		if i := slices.IndexFunc(needs, skipsShortRun); i >= 0 {
+		if i := slices.IndexFunc(needs, skipsShortRun); i >= 0 && needs[i] != tier.Nightly {
 			counts[needs[i]]++
 		}
 	}
@@ -136,5 +136,9 @@ func (r *report) summary() string {
 		left = append(left, fmt.Sprintf("%s (%d)", need, counts[need]))
 	}
 	left = append(left, string(tier.RaceDetector), "linters")
-	return fmt.Sprintf("%d tests and subtests passed. Left to make test-integration: %s", r.passed, strings.Join(left, ", "))
+	text := fmt.Sprintf("%d tests and subtests passed. Left to make test-integration: %s", r.passed, strings.Join(left, ", "))
+	if tests := newPlan(r.needs).tests(nightly); len(tests) > 0 {
+		text += "\nLeft to make test-nightly: " + strings.Join(tests, ", ")
+	}
+	return text
 }

@@ -18,14 +18,18 @@ func TestJobsRunExactlyWhatTheShortRunLeft(t *testing.T) {
 	}
 	p := newPlan(short.needs)
 	want := plan{
-		general:      {sample: {"TestDatabases/postgres_(a|b)", "TestInBubble"}},
+		general:      {sample: {"TestDatabases/postgres_(a|b)", "TestInBubble", "TestSeeds/1"}},
 		raceTests:    {sample: {"TestRaced", "TestRaced/browser"}},
 		qemu:         {sample: {"TestRenamed/true"}},
 		lifecycle:    {sample: {"TestFailing"}},
+		nightly:      {sample: {"TestSeeds/2"}},
 		racePackages: {},
 	}
 	if diff := cmp.Diff(want, p); diff != "" {
 		t.Fatalf("plan (-want +got):\n%s", diff)
+	}
+	if summary := short.summary(); !strings.HasSuffix(summary, "Left to make test-nightly: TestSeeds/2") {
+		t.Errorf("the summary does not name the nightly tests: %s", summary)
 	}
 
 	run := func(j job) (*report, error) { return runPlanned(t.Context(), &out, nil, sample, p[j][sample]) }
@@ -33,6 +37,9 @@ func TestJobsRunExactlyWhatTheShortRunLeft(t *testing.T) {
 	repeated := r.ended[testID{sample, "TestShort"}] || r.ended[testID{sample, "TestDatabases/sqlite"}]
 	if err != nil || repeated {
 		t.Errorf("ran %v, want only the planned tests; error: %v", r.ended, err)
+	}
+	if r.ended[testID{sample, "TestSeeds/2"}] {
+		t.Error("the general job ran a nightly test")
 	}
 	if _, err := run(qemu); err == nil || !strings.Contains(err.Error(), "did not run: TestRenamed/true") {
 		t.Errorf("got %v, want an error about the test that did not run", err)

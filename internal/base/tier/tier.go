@@ -2,6 +2,10 @@
 //
 // make test runs with -short, which skips such tests, and records their declarations. make test-integration runs
 // exactly the recorded tests. Helpers such as storetest.Postgres declare the tier for their callers.
+//
+// A skipped test starts no subtests, so they all run in its job. To divide subtests between jobs, such as Lifecycle and
+// Nightly, declare nothing in the parent, and call Integration first in each subtest. The parent then also runs in the
+// short tier, so it must do nothing but start subtests, and give them the same names as in a full run.
 package tier
 
 import (
@@ -22,6 +26,7 @@ const (
 	Tools         Need = "other tools or root"
 	Slow          Need = "slow"
 	Lifecycle     Need = "lifecycle"
+	Nightly       Need = "nightly"       // left to make test-nightly, which is not part of .ci/run
 	RaceDetector  Need = "race detector" // declared by Race
 )
 

@@ -28,6 +28,11 @@ func TestRenamed(t *testing.T) {
 	t.Run(fmt.Sprint(testing.Short()), func(t *testing.T) { tier.Integration(t, tier.QEMU) })
 }
 
+func TestSeeds(t *testing.T) {
+	t.Run("1", func(t *testing.T) { tier.Integration(t, tier.Slow) })
+	t.Run("2", func(t *testing.T) { tier.Integration(t, tier.Nightly) })
+}
+
 func TestFailing(t *testing.T) {
 	tier.Integration(t, tier.Lifecycle)
 	t.Error("the cause")
