@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# make lint. The tools are built from modules at fixed versions. make test runs vet, except on the e2e tests.
+# make lint. The tools are built from modules at fixed versions.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -7,10 +7,16 @@ bin=$PWD/bin
 mkdir -p "$bin"
 (cd tools/lint && go build -ldflags '-s -w' -o "$bin/" tool)
 
+# sources PATTERN lists files without Git, because an export has no history.
+sources() { find . \( -name '.?*' -o -name node_modules -o -path ./bin -o -path ./dist \) -prune -o -type f -name "$1" -print; }
+
 echo "vet"
-go vet -tags e2e ./cmd/...
+go vet -tags e2e ./...
+echo "unhandled errors and long lines in new files"
+go test -C tools/lint -vet=off ./newfiles
+"$bin/newfiles" .
 echo "gofumpt"
-unformatted=$(git ls-files '*.go' | grep -v '_templ\.go$' | xargs "$bin/gofumpt" -l)
+unformatted=$(sources '*.go' | grep -v '_templ\.go$' | xargs "$bin/gofumpt" -l)
 if [ -n "$unformatted" ]; then
 	printf 'not formatted (gofumpt -w):\n%s\n' "$unformatted" >&2
 	exit 1
@@ -18,7 +24,7 @@ fi
 echo "staticcheck"
 "$bin/staticcheck" -tags e2e ./...
 echo "shellcheck"
-git ls-files '*.sh' .ci/run | xargs shellcheck -x
+sources '*.sh' | xargs shellcheck -x .ci/run
 echo "templates"
 generated=$(mktemp -d)
 trap 'rm -rf "$generated"' EXIT

@@ -3,8 +3,14 @@ module github.com/talos-manager/talos-manager/tools/lint
 go 1.26.0
 
 tool (
+	github.com/talos-manager/talos-manager/tools/lint/newfiles
 	honnef.co/go/tools/cmd/staticcheck
 	mvdan.cc/gofumpt
+)
+
+require (
+	github.com/kisielk/errcheck v1.30.0
+	golang.org/x/tools v0.51.0
 )
 
 require (
@@ -12,7 +18,6 @@ require (
 	golang.org/x/exp/typeparams v0.0.0-20231108232855-2478ac86f678 // indirect
 	golang.org/x/mod v0.41.0 // indirect
 	golang.org/x/sync v0.23.0 // indirect
-	golang.org/x/tools v0.51.0 // indirect
 	honnef.co/go/tools v0.8.2 // indirect
 	mvdan.cc/gofumpt v0.12.0 // indirect
 )
