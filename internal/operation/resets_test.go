@@ -1,8 +1,9 @@
-package operation
+package operation_test
 
 import (
 	"testing"
 
+	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
 )
 
@@ -18,7 +19,7 @@ func TestTheFirstRestartIsAForcedReset(t *testing.T) {
 		{[]provider.Reset{provider.SoftReset}, provider.SoftReset},
 		{nil, ""},
 	} {
-		if got := ChooseForcedReset(c.offered); got != c.want {
+		if got := operation.ChooseForcedReset(c.offered); got != c.want {
 			t.Errorf("of %v: %q, want %q", c.offered, got, c.want)
 		}
 	}

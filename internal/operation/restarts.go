@@ -35,11 +35,11 @@ func (r *Runner) Restarts(ctx context.Context, operationID string, log []fleet.L
 	if err != nil {
 		return nil, err
 	}
-	return mergeRestarts(parseLegacyRestarts(log), recorded), nil
+	return MergeRestarts(ParseLegacyRestarts(log), recorded), nil
 }
 
-// mergeRestarts lists each restart once, also for an operation that an earlier release began.
-func mergeRestarts(legacy, recorded []Restart) []Restart {
+// MergeRestarts lists each restart once, also for an operation that an earlier release began.
+func MergeRestarts(legacy, recorded []Restart) []Restart {
 	if len(recorded) > 0 { // a recorded restart may have a matching line too, written just before it
 		legacy = slices.DeleteFunc(legacy, func(l Restart) bool { return recorded[0].At.Sub(l.At) < 5*time.Second })
 	}

@@ -8,9 +8,9 @@ import (
 
 var legacyRestartLine = regexp.MustCompile(`^(?:(.+ did not come within .+): )?(power on|soft reset|hard reset|power cycle|SSH reboot) ordered\b(?: at \S+)?( \((one|two) of the account's)?`)
 
-// parseLegacyRestarts extracts the restarts from a log, oldest first. An earlier release recorded them only there. The patterns
+// ParseLegacyRestarts extracts the restarts from a log, oldest first. An earlier release recorded them only there. The patterns
 // match that release's texts and must not follow changes to ours.
-func parseLegacyRestarts(lines []fleet.LogLine) (all []Restart) {
+func ParseLegacyRestarts(lines []fleet.LogLine) (all []Restart) {
 	for _, l := range lines {
 		switch l.Text {
 		case "the rescue system that runs was told to reboot", "rebooting into Talos":

@@ -193,6 +193,14 @@ func ofBootstrappedCluster(c fleet.Cluster, counts Cluster, groups nodeGroups) C
 	return Condition{OK, Healthy, "Healthy", reason, fleet.Latest(fleet.Latest(h.API.Since, h.Etcd.Since), nodesSince)}
 }
 
+// NodesHealthySince returns the next value of fleet.ClusterHealth.NodesSince.
+func NodesHealthySince(previous, now time.Time, servers []fleet.Server) time.Time {
+	if slices.ContainsFunc(servers, func(s fleet.Server) bool { return s.State != fleet.Ready }) {
+		return time.Time{}
+	}
+	return cmp.Or(previous, now) // the nodes' own times miss an outage that ended with a removal
+}
+
 // describeQuorum says how many etcd members run and how many are needed. If enough run, it returns etcd's recorded problem.
 func describeQuorum(h fleet.ClusterHealth) string {
 	running, voters := h.CountVoters()

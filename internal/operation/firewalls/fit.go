@@ -8,9 +8,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet/firewall"
 )
 
-// keepRulesOnOldTalos leaves the ports of optional features closed if opening them would cost a node all its rules,
+// KeepRulesOnOldTalos leaves the ports of optional features closed if opening them would cost a node all its rules,
 // because its Talos loads only a few. No user confirms those ports. It never closes one that is open already.
-func (p *Plan) keepRulesOnOldTalos() {
+func (p *Plan) KeepRulesOnOldTalos() {
 	losesRules := func(m Member) bool { return m.Running.Ingress != "" && p.Misfit(m) != "" }
 	if !slices.ContainsFunc(p.Members, losesRules) {
 		return

@@ -1,4 +1,4 @@
-package firewalls
+package firewalls_test
 
 import (
 	"net/netip"
@@ -7,13 +7,14 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/firewall"
+	"github.com/talos-manager/talos-manager/internal/operation/firewalls"
 )
 
 func TestAFeaturesPortDoesNotCostAnOldTalosItsFirewall(t *testing.T) {
 	wireGuard := fleet.Listener{
 		Feature: "WireGuard", Protocol: fleet.UDP, Port: 51111, From: []netip.Prefix{netip.MustParsePrefix("0.0.0.0/0")},
 	}
-	newPlan := func(listeners ...fleet.Listener) (p Plan) {
+	newPlan := func(listeners ...fleet.Listener) (p firewalls.Plan) {
 		p.Record.Settings.On, p.Facts.ControlPlaneListeners = true, listeners
 		address := []netip.Prefix{netip.MustParsePrefix("192.0.2.1/32")}
 		p.Facts.Members = []firewall.Member{{Role: fleet.ControlPlane, Addresses: address}}
@@ -37,14 +38,14 @@ func TestAFeaturesPortDoesNotCostAnOldTalosItsFirewall(t *testing.T) {
 	} {
 		p := newPlan(wireGuard)
 		p.Record.Ingress = tc.stored
-		p.Members = []Member{{
+		p.Members = []firewalls.Member{{
 			Server:  fleet.Server{TalosVersion: tc.talos, Assignment: fleet.Assignment{Role: fleet.ControlPlane}},
 			Running: fleet.NodeNetwork{Ingress: tc.stored.ControlPlanes.Hash, OtherRules: 8 - len(without.ControlPlanes.Rules)},
 		}}
 		overfull := p.Members[0] // loses its rules either way, which must not decide for the other node
 		overfull.Running.OtherRules = 8
-		p.Members = []Member{overfull, p.Members[0]}
-		p.keepRulesOnOldTalos()
+		p.Members = []firewalls.Member{overfull, p.Members[0]}
+		p.KeepRulesOnOldTalos()
 
 		got := p.Ingress.ControlPlanes
 		isNoted := strings.Contains(strings.Join(p.Notes, " "), "(WireGuard) stay closed")

@@ -77,7 +77,7 @@ func (o *Operations) PlanFor(ctx context.Context, c fleet.Cluster, record fleet.
 	p.Facts.Manager = firewall.LocateManager(record.Settings, addresses, o.Now())
 	p.Plan, err = firewall.NewPlan(record.Settings, p.Facts)
 	p.Ingress = p.Plan.Ingress()
-	p.keepRulesOnOldTalos()
+	p.KeepRulesOnOldTalos()
 	return p, err
 }
 

@@ -40,8 +40,8 @@ func (o *Operations) Report(ctx context.Context, clusterRef string, unsaved *cli
 	}
 	r.Summary = r.State
 	if plan.IsOn() {
-		r.Services, r.Manager, r.Notes = firewallServices(plan.Plan), managerNetworks(plan.Facts.Manager), firewallNotes(plan)
-		r.Nodes, r.Warnings = unfilteredNodes(plan), publishedPortWarnings(plan)
+		r.Services, r.Manager, r.Notes = firewallServices(plan.Plan), managerNetworks(plan.Facts.Manager), PlanNotes(plan)
+		r.Nodes, r.Warnings = UnfilteredNodes(plan), PublishedPortWarnings(plan)
 	}
 	var providers []ProviderFirewall
 	if refusal == nil {
@@ -185,8 +185,8 @@ func managerNetworks(m firewall.Manager) (all []string) {
 	return all
 }
 
-// unfilteredNodes groups the nodes that get none of Talos' rules by the reason.
-func unfilteredNodes(plan Plan) (groups []client.FirewallNodes) {
+// UnfilteredNodes groups the nodes that get none of Talos' rules by the reason.
+func UnfilteredNodes(plan Plan) (groups []client.FirewallNodes) {
 	byReason := map[string][]string{}
 	for _, m := range plan.Members {
 		if reason := plan.Misfit(m); reason != "" {
@@ -200,8 +200,8 @@ func unfilteredNodes(plan Plan) (groups []client.FirewallNodes) {
 	return groups
 }
 
-// firewallNotes returns the notes of a plan, and names the nodes on which more may be open than it says.
-func firewallNotes(plan Plan) []string {
+// PlanNotes returns the notes of a plan, and names the nodes on which more may be open than it says.
+func PlanNotes(plan Plan) []string {
 	var foreign, patched []string
 	for _, m := range plan.Members {
 		if m.IsUnadopted() {

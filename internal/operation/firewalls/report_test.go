@@ -1,4 +1,4 @@
-package firewalls
+package firewalls_test
 
 import (
 	"fmt"
@@ -9,9 +9,10 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/firewall"
+	"github.com/talos-manager/talos-manager/internal/operation/firewalls"
 )
 
-func planWithPorts(t *testing.T, ports ...string) (plan Plan) {
+func planWithPorts(t *testing.T, ports ...string) (plan firewalls.Plan) {
 	t.Helper()
 	facts := firewall.Facts{Manager: firewall.Manager{Networks: firewall.Everywhere()}, Members: []firewall.Member{{Role: fleet.Worker}}}
 	var err error
@@ -32,7 +33,7 @@ func TestTheSuggestedOwnPortsOpenWhatIsPublished(t *testing.T) {
 	}
 	plan := planWithPorts(t, "web")
 	plan.Record.Network.Published = published
-	got, want := publishedPortWarnings(plan), []client.FirewallWarning{
+	got, want := firewalls.PublishedPortWarnings(plan), []client.FirewallWarning{
 		{Text: "Closed, but published by pod shop/1.2: tcp 8080.", Ports: []string{"port: tcp 8080"}},
 		{Text: "Closed, but published by service shop/web: tcp 30080 and udp 443.", Ports: []string{"web-2: tcp 30080", "web-3: udp 443"}},
 	}
@@ -42,7 +43,7 @@ func TestTheSuggestedOwnPortsOpenWhatIsPublished(t *testing.T) {
 
 	plan = planWithPorts(t, "web", got[0].Ports[0], got[1].Ports[0], got[1].Ports[1])
 	plan.Record.Network.Published = published
-	if left := publishedPortWarnings(plan); len(left) > 0 {
+	if left := firewalls.PublishedPortWarnings(plan); len(left) > 0 {
 		t.Errorf("still closed: %+v", left)
 	}
 }
@@ -52,9 +53,9 @@ func TestNodesWithOtherRulesThanThePlanAreNamed(t *testing.T) {
 	plan := planWithPorts(t)
 	plan.Record.Network.Strangers = []fleet.KubernetesNode{{Name: "scaled"}}
 	for name, rules := range map[string]int{"plain": 0, "patched": 1} {
-		plan.Members = append(plan.Members, Member{Server: fleet.Server{Name: name, TalosVersion: "v1.13.9"}, Running: fleet.NodeNetwork{OtherRules: rules}})
+		plan.Members = append(plan.Members, firewalls.Member{Server: fleet.Server{Name: name, TalosVersion: "v1.13.9"}, Running: fleet.NodeNetwork{OtherRules: rules}})
 	}
-	if notes := firewallNotes(plan)[len(plan.Notes):]; len(notes) != 2 || !strings.HasSuffix(notes[0], ": scaled.") || !strings.HasSuffix(notes[1], "on patched.") {
+	if notes := firewalls.PlanNotes(plan)[len(plan.Notes):]; len(notes) != 2 || !strings.HasSuffix(notes[0], ": scaled.") || !strings.HasSuffix(notes[1], "on patched.") {
 		t.Errorf("got %q", notes)
 	}
 }
@@ -63,12 +64,12 @@ func TestThreeHundredNodesWithoutRulesAreOneSentence(t *testing.T) {
 	t.Parallel()
 	plan := planWithPorts(t)
 	for i := range 301 {
-		plan.Members = append(plan.Members, Member{
+		plan.Members = append(plan.Members, firewalls.Member{
 			Server: fleet.Server{Name: fmt.Sprint("w-", i), TalosVersion: "v1.13.8"}, Running: fleet.NodeNetwork{OtherRules: 8},
 		})
 	}
 	plan.Members[0].TalosVersion = "v1.13.9"
-	groups := unfilteredNodes(plan)
+	groups := firewalls.UnfilteredNodes(plan)
 	if len(groups) != 1 || len(groups[0].Servers) != 300 || !strings.Contains(groups[0].Says, "w-5 and 295 more: Talos v1.13.8 would hang") {
 		t.Errorf("got %+v", groups)
 	}

@@ -14,8 +14,8 @@ import (
 
 const namedPublishers = 10 // the others are counted
 
-// publishedPortWarnings returns a warning for each service or pod that listens on a port of the nodes which no rule opens.
-func publishedPortWarnings(plan Plan) (warnings []client.FirewallWarning) {
+// PublishedPortWarnings returns a warning for each service or pod that listens on a port of the nodes which no rule opens.
+func PublishedPortWarnings(plan Plan) (warnings []client.FirewallWarning) {
 	services := slices.Concat(plan.Workers, plan.ControlPlanes)
 	closed := map[string][]fleet.PublishedPort{}
 	for _, p := range plan.Record.Network.Published {

@@ -118,10 +118,10 @@ func (o *Operations) reportFirewall(ctx context.Context, run *workflow.Run) erro
 		return lockoutError(address)
 	}
 
-	for _, g := range unfilteredNodes(plan) {
+	for _, g := range UnfilteredNodes(plan) {
 		run.Warn(ctx, "%s", g.Says)
 	}
-	for _, note := range firewallNotes(plan) {
+	for _, note := range PlanNotes(plan) {
 		run.Warn(ctx, "%s", note)
 	}
 	if len(behind) > 0 {

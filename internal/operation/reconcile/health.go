@@ -1,15 +1,13 @@
 package reconcile
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"reflect"
-	"slices"
-	"time"
 
 	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/condition"
 	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 	"github.com/talos-manager/talos-manager/internal/remote/kube"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -91,19 +89,12 @@ func (r *Reconciler) recordClusterHealth(
 		h.Members = members.Records()
 	}
 	h.Talos = update(componentTalos, h.Talos, talosProblem)
-	h.NodesSince = nodesHealthySince(h.NodesSince, now, servers)
+	h.NodesSince = condition.NodesHealthySince(h.NodesSince, now, servers)
 	if reflect.DeepEqual(h, c.Health) {
 		return nil
 	}
 	defer r.advanceCheckup(c.ID) // its faults must follow
 	return r.Store.SetClusterHealth(ctx, c.ID, h)
-}
-
-func nodesHealthySince(previous, now time.Time, servers []fleet.Server) time.Time {
-	if slices.ContainsFunc(servers, func(s fleet.Server) bool { return s.State != fleet.Ready }) {
-		return time.Time{}
-	}
-	return cmp.Or(previous, now) // the nodes' own times miss an outage that ended with a removal
 }
 
 // schedulingWarning is empty while nodes are being installed, so that it does not outlast the first worker's install.

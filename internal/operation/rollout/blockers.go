@@ -42,7 +42,7 @@ func (c *Controller) Blockers(ctx context.Context) (all []Blocker, err error) {
 		}
 	}
 	for i := range all {
-		all[i].Blocks = findBlocked(all[i].Operation, active, behind)
+		all[i].Blocks = FindBlocked(all[i].Operation, active, behind)
 	}
 	return all, nil
 }
@@ -59,9 +59,9 @@ func (c *Controller) pausedBy(ctx context.Context, op fleet.Operation) (string, 
 	return control.PausedBy, nil
 }
 
-// findBlocked returns the IDs of blocker and of all operations that wait for it, also through others: parents, operations that
+// FindBlocked returns the IDs of blocker and of all operations that wait for it, also through others: parents, operations that
 // wait for a lock, and the installs of a cluster that is being bootstrapped. behind maps an operation to the holder of its lock.
-func findBlocked(blocker fleet.Operation, active []fleet.Operation, behind map[string]string) (ids []string) {
+func FindBlocked(blocker fleet.Operation, active []fleet.Operation, behind map[string]string) (ids []string) {
 	ids = []string{blocker.ID}
 	for queue := []fleet.Operation{blocker}; len(queue) > 0; queue = queue[1:] {
 		first := queue[0]

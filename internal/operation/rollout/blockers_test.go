@@ -1,10 +1,11 @@
-package rollout
+package rollout_test
 
 import (
 	"slices"
 	"testing"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation/rollout"
 )
 
 func TestAQuestionBlocksOnlyTheOperationsThatWaitForIt(t *testing.T) {
@@ -19,7 +20,7 @@ func TestAQuestionBlocksOnlyTheOperationsThatWaitForIt(t *testing.T) {
 		{ID: "install-2", Kind: "server.install", ClusterID: "test"},
 	}
 	for i, want := range [][]string{{"grandchild", "child", "reboot", "upgrade"}, {"bootstrap", "install-1"}} {
-		if got := findBlocked(active[i], active, map[string]string{"reboot": "grandchild"}); !slices.Equal(got, want) {
+		if got := rollout.FindBlocked(active[i], active, map[string]string{"reboot": "grandchild"}); !slices.Equal(got, want) {
 			t.Errorf("%s blocks %v, want %v", active[i].ID, got, want)
 		}
 	}

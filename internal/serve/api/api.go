@@ -44,8 +44,8 @@ type Deps struct {
 
 const basePath = "/api/v1"
 
-// Routes registers everything under /api/v1, /openapi.json and /oauth/token on mux.
-func Routes(mux *http.ServeMux, deps Deps) {
+// Routes registers everything under /api/v1, /openapi.json and /oauth/token on mux. It returns their description.
+func Routes(mux *http.ServeMux, deps Deps) *huma.OpenAPI {
 	a := &api{Deps: deps, store: deps.Manager.Store, rollouts: rollout.New(deps.Operations)}
 	routes := http.NewServeMux()
 	h := humago.New(routes, humaConfig(deps.Version))
@@ -60,6 +60,7 @@ func Routes(mux *http.ServeMux, deps Deps) {
 	mux.Handle(basePath+"/", a.recoverPanics(deps.Access.RequireAuth(httpd.LimitBodyReadTime(httpd.BodyReadTimeout, routes), writeError)))
 	mux.Handle("POST "+client.LoginTokenPath, httpd.LimitBodyReadTime(httpd.BodyReadTimeout, http.HandlerFunc(a.finishCommandLogin)))
 	mux.HandleFunc("GET /openapi.json", openAPIHandler(h))
+	return h.OpenAPI()
 }
 
 type api struct {

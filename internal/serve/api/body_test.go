@@ -1,6 +1,7 @@
-package api
+package api_test
 
 import (
+	"context"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -8,15 +9,19 @@ import (
 	"testing"
 
 	"github.com/danielgtaylor/huma/v2"
-	"github.com/danielgtaylor/huma/v2/adapters/humago"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/serve/api"
 )
+
+// quietDeps returns dependencies for a second API on the lab's manager, which logs nothing.
+func (l *lab) quietDeps() api.Deps {
+	return api.Deps{Core: l.app.Core, Access: l.app.Access, Log: slog.New(slog.DiscardHandler)}
+}
 
 // huma's own timeout must be off, because it would stay on the connection.
 func TestNoRouteHasATimeLimitOfHuma(t *testing.T) {
-	a := &api{Deps: Deps{Log: slog.New(slog.DiscardHandler)}}
-	h := humago.New(http.NewServeMux(), humaConfig("v1"))
-	a.routes(h)
-	for path, item := range h.OpenAPI().Paths {
+	for path, item := range api.Routes(http.NewServeMux(), newLab(t).quietDeps()).Paths {
 		for _, op := range []*huma.Operation{item.Get, item.Post, item.Put, item.Patch, item.Delete} {
 			if op != nil && op.RequestBody != nil && op.BodyReadTimeout >= 0 {
 				t.Errorf("%s %s: %s", op.Method, path, op.BodyReadTimeout)
@@ -26,9 +31,14 @@ func TestNoRouteHasATimeLimitOfHuma(t *testing.T) {
 }
 
 func TestAPanicBecomesAnErrorResponse(t *testing.T) {
-	a := &api{Deps: Deps{Log: slog.New(slog.DiscardHandler)}}
-	w := httptest.NewRecorder()
-	a.recoverPanics(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("swordfish") })).ServeHTTP(w, httptest.NewRequest("GET", "/api/v1/x", nil))
+	l := newLab(t)
+	mux, deps := http.NewServeMux(), l.quietDeps()
+	deps.RotateSealKey = func(context.Context, string) (client.SealKey, error) { panic("swordfish") }
+	api.Routes(mux, deps)
+
+	w, r := httptest.NewRecorder(), httptest.NewRequest("POST", "/api/v1/seal-key", nil)
+	r.Header.Set("Authorization", "Bearer "+l.token)
+	mux.ServeHTTP(w, r)
 	if w.Code != 500 || !strings.Contains(w.Body.String(), `"kind":"internal"`) || strings.Contains(w.Body.String(), "swordfish") {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}
