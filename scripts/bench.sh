@@ -8,6 +8,7 @@ packages=(./internal/cli/demo ./internal/serve/logs ./internal/store ./internal/
 name=${1:-}
 case $name in
 '') pattern=. ;;
+tests | ci) exec bash scripts/bench-tests.sh "$name" ;;
 *) pattern="(?i)^Benchmark${name}" ;;
 esac
 bash scripts/setup.sh

@@ -85,11 +85,11 @@ func TestAPackageIsNewerThanThoseBeforeIt(t *testing.T) {
 }
 
 // goImage replaces the Dockerfile's base image with this machine's own Go, because no registry is reachable. Go and its caches
-// are mounted, and the tests' flags keep it from compiling anything twice.
+// are mounted, and the tests' flags keep it from compiling anything twice. The wrapper of make bench is not in the image.
 const goImage = `FROM scratch
 COPY busybox /bin/busybox
 COPY ca-certificates.crt /etc/ssl/certs/ca-certificates.crt
-ENV PATH=/usr/local/go/bin:/bin GOMODCACHE=/mod GOCACHE=/cache GOPROXY=off GOFLAGS="-mod=mod %s" GOTOOLCHAIN=local HOME=/root
+ENV PATH=/usr/local/go/bin:/bin GOMODCACHE=/mod GOCACHE=/cache GOPROXY=off GOFLAGS="-mod=mod %s -toolexec=" GOTOOLCHAIN=local HOME=/root
 RUN ["/bin/busybox", "mkdir", "/tmp"]
 RUN ["/bin/busybox", "--install", "-s", "/bin"]
 `
