@@ -1,7 +1,7 @@
 # Talos Manager. `make demo` and `make test` are all that is needed to begin.
 
 GO      ?= go
-PKG     ?= ./...
+PKG     ?=
 RUN     ?=
 JOB     ?=
 BENCH   ?=
@@ -26,15 +26,18 @@ demo: build ## install a cluster on a simulated Hetzner, without an account
 	bin/talos-manager demo
 
 # With more than one CPU, a test spends a third more on waking its threads.
-test: ## vet and the short tests; needs only Go. PKG and RUN select tests
-	$(GO) vet $(PKG)
-	$(GO) run ./test/run short -cpu 1 -parallel 4 $(if $(RUN),-run '$(RUN)') $(PKG)
+test: ## the short tests, without the costliest packages; needs only Go. PKG and RUN select among all short tests
+ifeq ($(PKG)$(RUN),)
+	$(GO) run ./test/run quick -cpu 1 -parallel 4
+else
+	$(GO) run ./test/run short -cpu 1 -parallel 4 $(if $(RUN),-run '$(RUN)') $(or $(PKG),./...)
+endif
 
-test-integration: test ## the linters and all other tests; installs their tools. JOB selects jobs of scripts/test.mk
-	$(MAKE) -f scripts/test.mk --no-print-directory --silent --keep-going --jobs=4 $(JOB)
+test-integration: ## make test, the linters and all other tests; installs their tools. JOB selects jobs of scripts/test.mk
+	$(MAKE) -f scripts/test.mk --no-print-directory --silent --jobs=8
 
-test-nightly: test ## what CI leaves out: the live CLI scripts of older releases, and further lifecycle runs
-	$(MAKE) -f scripts/test.mk --no-print-directory --silent nightly
+test-nightly: ## what CI leaves out: the live CLI scripts of older releases, and further lifecycle runs
+	$(MAKE) -f scripts/test.mk --no-print-directory --silent --jobs=8 JOB=nightly
 
 soak: ## the lifecycle test with new seeds: FOR=30m, DB=sqlite or postgres; SEED=N replays one
 	$(GO) test -v -vet=off -timeout 0 -run '^TestLifecycle$$' ./cmd/talos-manager \
@@ -56,7 +59,7 @@ release: ## programs, packages and checksums in dist/
 bench: ## figures: all, or one of them with BENCH=name
 	bash scripts/bench.sh $(BENCH)
 
-lint: ## gofumpt, staticcheck, shellcheck, and whether the generated templates are current
+lint: ## vet, gofumpt, staticcheck, shellcheck, the checks of new files, and whether the generated templates are current
 	bash scripts/lint.sh
 
 generate: ## templates of the web pages

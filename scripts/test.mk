@@ -1,22 +1,27 @@
 # The jobs of make test-integration, and what each needs. They run the tests that make test has left to them; see test/run.
-jobs = lint qemu general race lifecycle
-.PHONY: all packages compile-race machine-parts tools nightly $(jobs)
+# JOB selects jobs. The job nightly runs only if it is selected.
+jobs = $(or $(JOB),lint qemu lifecycle general race)
+steps = test costly packages compile-race machine-parts tools lint qemu lifecycle general race nightly
+.PHONY: all $(steps)
+
+# A step that fails does not stop those that wait for it. The last lines show the results of all.
+all: export TEST_RESULTS := $(shell mktemp)
 all: $(jobs)
+	echo; echo Results:; cat "$$TEST_RESULTS"
+	! grep -q ^FAIL "$$TEST_RESULTS"; status=$$?; rm "$$TEST_RESULTS"; exit $$status
 
-# In a whole run, no test starts until everything is compiled: compilers starve tests that have real-time limits.
-# So would other jobs: a probe of a simulated node has 3 seconds. The general job and the lifecycle test therefore
-# get two cores each. Between them, emulated machines and the race detector get one each.
-ifeq ($(MAKECMDGOALS),)
-general: tools compile-race
-qemu race: general
-lifecycle: qemu race
-endif
-
+# All lines of a recipe run in one shell, which stops at the first error.
+.ONESHELL:
 SHELL := bash
-export TIMEFORMAT = $@: %0R s, %0U + %0S s of CPU time
+$(steps): private .SHELLFLAGS = scripts/job.sh $@
 
-# Most runs of the compiler and the linker end before they need to collect garbage.
-export GOFLAGS += '-toolexec=env GOGC=off GOMEMLIMIT=1500MiB'
+# Steps start as soon as they can, with one exception. An emulated machine's clock goes on while it waits for a CPU, so
+# the jobs that fill all cores wait for it. The linters and the race build have a low priority, and fill idle time.
+general: $(filter qemu lifecycle,$(jobs))
+race: $(filter qemu lifecycle general,$(jobs))
+
+# Most runs of the compiler and the linker end before they need to collect garbage. make bench sets CPUTIME.
+export GOFLAGS += '-toolexec=$(CPUTIME) env GOGC=off GOMEMLIMIT=1500MiB'
 
 # Inlining takes a quarter of the compiler's time. Builds that share little with the product do without it, except where
 # tests compute: in the standard library, SQLite, YAML, gRPC and compression. The last pattern that matches a package wins.
@@ -27,50 +32,58 @@ less_inlining = $(foreach p,github.com k8s.io sigs.k8s.io go.etcd.io go.opentele
 race_flags = -race $(less_inlining) $(foreach m,sqlite/lib libc memory,'-gcflags=modernc.org/$m=-race=false -dwarf=false')
 # The detector clears its records of a large allocation by mapping new pages, and then faults on each. Overwriting them is faster.
 export GORACE = clear_shadow_mmap_threshold=1073741824
-raced = $(shell jq -r '."race-packages" + ."race-tests" | keys[]' bin/test-plan.json)
+raced = $$(jq -r '."race-packages" + ."race-tests" | keys[]' bin/test-plan.json)
 
-# As root, Chromium raises the priority of its threads, which starves the other tests.
+# As root, Chromium raises the priority of its threads above that of the manager whose pages it waits for.
 keep_priority := setpriv --bounding-set=-sys_nice --inh-caps=-sys_nice
-run = time $(shell $(keep_priority) echo $(keep_priority) 2>/dev/null) go run ./test/run
+run := $(shell $(keep_priority) echo $(keep_priority) 2>/dev/null) go run ./test/run
 test_flags = -cpu 1 -parallel 4 -timeout 45m
+
+# These two write the plan of the other jobs.
+test:
+	$(MAKE) test
+
+costly: test
+	$(run) costly -cpu 1 -parallel 4 -timeout 45m
 
 packages:
 	bash scripts/setup.sh
 
 # Unlike go test -c, this links no programs.
-compile-race: packages
-	export CGO_ENABLED=1; time go list -export -test $(race_flags) ./internal/base/tier $(raced) >/dev/null
+compile-race: costly packages
+	CGO_ENABLED=1 nice -n 10 go list -export -test $(race_flags) ./internal/base/tier $(raced) >/dev/null
 
 machine-parts: packages
 	bash scripts/emulated-build.sh || { echo "NOT ALL IS TESTED HERE: the parts of the emulated machine could not be built" >&2; [ -z "$$CI" ]; }
 
 tools: machine-parts
 	bash scripts/clients.sh
-	cd tools/release && go list -export tool >/dev/null
-	cd tools/web && npm ci --silent --no-audit --no-fund
+	go list -C tools/release -export tool >/dev/null
+	(cd tools/web && npm ci --silent --no-audit --no-fund)
 	time for tool in $(if $(TALOS_MANAGER_KUBE_APISERVER),,kube-apiserver) pebble helm; do \
 		GOFLAGS="$$GOFLAGS $(less_inlining)" bash tools/$$tool/build.sh || exit; done
 
-# It has no timeouts, so it yields to the other jobs. With autogroup (see test/run), nice only makes it yield to builds.
-lint: packages
-	time nice -n 19 bash scripts/lint.sh
+# It reuses what the short tests have compiled.
+lint: costly packages
+	nice -n 19 bash scripts/lint.sh
+
+# One machine at a time, with its own share of the CPUs.
+qemu: costly machine-parts
+	$(run) -session qemu $(test_flags) -parallel 1
+
+lifecycle: costly tools
+	$(run) lifecycle $(test_flags) -cpu 2
 
 # Many of these tests wait for half of their time.
-general: tools
+general: costly tools
 	$(run) -p 3 general $(test_flags)
-
-# One machine at a time: its clock goes on while it waits for a CPU.
-qemu: machine-parts
-	$(run) qemu $(test_flags) -parallel 1
 
 # Tests in bubbles of testing/synctest crash the race detector on two CPUs (Go 1.26, timer.maybeRunChan), so whole packages get one.
 race: compile-race tools
-	export CGO_ENABLED=1; $(run) race-tests $(test_flags) $(race_flags) -cpu 2
-	export CGO_ENABLED=1; $(run) race-packages $(test_flags) $(race_flags)
+	export CGO_ENABLED=1
+	$(run) -p 2 race-tests $(test_flags) $(race_flags) -cpu 2 || failed=1
+	$(run) -p 2 race-packages $(test_flags) $(race_flags)
+	[ -z "$${failed:-}" ]
 
-lifecycle: packages
-	$(run) lifecycle $(test_flags) -cpu 2
-
-# Only make test-nightly runs this job.
-nightly: tools
+nightly: costly tools
 	$(run) nightly $(test_flags) -cpu 2

@@ -1,10 +1,12 @@
 // Run runs the tests of one tier, and prints only their results and failures.
 //
 //	run short [ARGUMENTS OF go test]
+//	run quick [FLAGS OF go test]
 //	run JOB [FLAGS OF go test]
 //
 // The first form runs go test -short, and writes the integration tests that declared themselves to a plan; see package
-// tier. The second runs one job of that plan, and fails if a planned test did not run. scripts/test.mk has the jobs.
+// tier. The second does that for all packages but the costly ones, which it leaves to the job "costly". The third runs
+// one job of the plan, and fails if a planned test did not run. scripts/test.mk has the jobs.
 package main
 
 import (
@@ -20,6 +22,7 @@ import (
 	"runtime"
 	"slices"
 	"strconv"
+	"strings"
 	"syscall"
 
 	"golang.org/x/sync/errgroup"
@@ -27,19 +30,27 @@ import (
 
 const planFile = "bin/test-plan.json"
 
+var (
+	workers    = flag.Int("p", 1, "number of a job's packages that are tested in parallel")
+	ownSession = flag.Bool("session", false, "run go test in its own session, for a larger share of a busy machine")
+)
+
 func main() {
-	workers := flag.Int("p", 1, "number of a job's packages that are tested in parallel")
 	flag.Parse()
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	var err error
 	switch name := job(flag.Arg(0)); {
 	case name == "short":
-		err = runShort(ctx, flag.Args()[1:])
+		err = runShort(ctx, plan{}, flag.Args()[1:])
+	case name == "quick":
+		err = runQuick(ctx, flag.Args()[1:])
+	case name == costly:
+		err = runCostly(ctx, flag.Args()[1:])
 	case slices.Contains(jobs, name):
 		err = runJob(ctx, name, *workers, flag.Args()[1:])
 	default:
-		err = fmt.Errorf("the first argument must be short, or one of %v", jobs)
+		err = fmt.Errorf("the first argument must be short, quick, or one of %v", jobs)
 	}
 	stop()
 	if err != nil {
@@ -48,10 +59,37 @@ func main() {
 	}
 }
 
-func runShort(ctx context.Context, args []string) error {
+func runQuick(ctx context.Context, flags []string) error {
+	quick, left, err := splitPackages(ctx)
+	if err != nil {
+		return err
+	}
+	p := plan{costly: {}}
+	for _, pkg := range left {
+		p[costly][pkg] = []string{""}
+	}
+	if err := runShort(ctx, p, slices.Concat(flags, quick)); err != nil {
+		return err
+	}
+	names := strings.NewReplacer(module+"internal/", "", module, "").Replace(strings.Join(left, ", "))
+	fmt.Println("Left to make test-integration, or make test PKG=./...: the packages", names)
+	return nil
+}
+
+func runCostly(ctx context.Context, flags []string) error {
+	p, err := readPlan(planFile)
+	if err != nil || len(p[costly]) == 0 {
+		return err
+	}
+	return runShort(ctx, p, slices.Concat(flags, slices.Sorted(maps.Keys(p[costly]))))
+}
+
+// runShort runs short tests, and saves p with the integration tests that they declare.
+func runShort(ctx context.Context, p plan, args []string) error {
 	workers := strconv.Itoa(runtime.GOMAXPROCS(0) + 1) // some tests mostly wait
 	r, testErr := goTest(ctx, os.Stdout, append([]string{"-short", "-p", workers}, args...))
-	if err := errors.Join(testErr, newPlan(r.needs).write(planFile)); err != nil {
+	p.add(newPlan(r.needs))
+	if err := errors.Join(testErr, p.write(planFile)); err != nil {
 		return err
 	}
 	if r.isEmpty() {
@@ -64,7 +102,7 @@ func runShort(ctx context.Context, args []string) error {
 func runJob(ctx context.Context, name job, workers int, flags []string) error {
 	p, err := readPlan(planFile)
 	if err != nil {
-		return fmt.Errorf("%w; run make test first", err)
+		return err
 	}
 	var group errgroup.Group
 	group.SetLimit(workers)
@@ -89,7 +127,7 @@ func runPlanned(ctx context.Context, out io.Writer, flags []string, pkg string, 
 
 func goTest(ctx context.Context, out io.Writer, args []string) (*report, error) {
 	r := newReport(out)
-	cmd := commandInOwnSession(ctx, "go", append([]string{"test", "-json", "-vet=off"}, args...)...)
+	cmd := command(ctx, "go", append([]string{"test", "-json", "-vet=off"}, args...)...)
 	cmd.Stderr = os.Stderr
 	events, err := cmd.StdoutPipe()
 	if err != nil {
@@ -106,13 +144,11 @@ func goTest(ctx context.Context, out io.Writer, args []string) (*report, error) 
 	return r, readErr
 }
 
-// commandInOwnSession returns a command that is interrupted, with its children, when ctx ends.
-//
-// Linux can divide CPU time among sessions first; see autogroup in sched(7). Each background manager and each Postgres
-// connection has its own session, and would get as much time as all tests and their simulators together.
-func commandInOwnSession(ctx context.Context, name string, args ...string) *exec.Cmd {
+// command returns a command that is interrupted, with its children, when ctx ends.
+func command(ctx context.Context, name string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, name, args...)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	// Linux can divide CPU time among sessions first; see autogroup in sched(7).
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: *ownSession, Setpgid: !*ownSession}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGINT) }
 	return cmd
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
@@ -22,9 +23,10 @@ const (
 	lifecycle    job = "lifecycle"
 	general      job = "general"
 	nightly      job = "nightly"
+	costly       job = "costly" // the short tests of costlyPackages, which add to the other jobs
 )
 
-var jobs = []job{racePackages, raceTests, qemu, lifecycle, general, nightly}
+var jobs = []job{racePackages, raceTests, qemu, lifecycle, general, nightly, costly}
 
 // plan has the names of each job's tests, by package. An empty name means the whole package.
 type plan map[job]map[string][]string
@@ -54,6 +56,16 @@ func newPlan(needs map[testID][]tier.Need) plan {
 		slices.Sort(p[j][id.Package])
 	}
 	return p
+}
+
+// add adds the plan of other packages.
+func (p plan) add(other plan) {
+	for j, packages := range other {
+		if p[j] == nil {
+			p[j] = map[string][]string{}
+		}
+		maps.Copy(p[j], packages)
+	}
 }
 
 // tests returns the sorted names of a job's tests.
@@ -88,8 +100,9 @@ func (p plan) write(file string) error {
 
 func readPlan(file string) (p plan, err error) {
 	text, err := os.ReadFile(file)
-	if err == nil {
-		err = json.Unmarshal(text, &p)
+	if err != nil {
+		return nil, fmt.Errorf("%w; run make test first", err)
 	}
+	err = json.Unmarshal(text, &p)
 	return p, err
 }
