@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -44,7 +45,8 @@ func TestReleasedDataOpensWhole(t *testing.T) {
 	}
 }
 
-// advanceToLastEvent sets the clock to the time of the recording, so that its invitations and approvals never expire.
+// advanceToLastEvent sets the clock to the time of the recording, so that its invitations, approvals and usage
+// samples never expire.
 func advanceToLastEvent(t *testing.T, a *App) {
 	t.Helper()
 	last, err := a.Store.Events(t.Context(), store.EventFilter{Limit: 1, Since: time.Now().Add(time.Hour)})
@@ -84,14 +86,34 @@ func ask(t *testing.T, a *App, address string) (int, any) {
 	if err := json.Unmarshal(w.Body.Bytes(), &answer); err != nil {
 		t.Errorf("%s: %v", address, err)
 	}
+	if list, ok := answer.(map[string]any); ok && strings.HasSuffix(address, "/addons") {
+		list["items"] = storedAddons(list["items"])
+	}
 	return w.Code, answer
+}
+
+// storedAddons leaves out what is not stored: the add-ons that this program offers, and what Kubernetes says of pods.
+func storedAddons(items any) []any {
+	stored := []any{}
+	all, _ := items.([]any)
+	for _, item := range all {
+		if addon, _ := item.(map[string]any); addon["state"] != "available" {
+			delete(addon, "problems")
+			stored = append(stored, addon)
+		}
+	}
+	return stored
 }
 
 // records are the lists of the API, and what else it says of each item that needs no node, provider or factory.
 var records = map[string][]string{
-	"accounts": {""}, "clusters": {"", "/access", "/backup-plan", "/backups", "/drills", "/gates", "/approval", "/firewall", "/workers"},
-	"configs": {""}, "drafts": nil, "events": nil,
-	"notifiers": nil, "operations": {"", "/log"}, "rules": nil, "schematics": {""}, "servers": {"", "/machine-config"}, "ssh-key": nil, "tokens": nil,
+	"clusters": {
+		"", "/access", "/backup-plan", "/backups", "/drills", "/gates", "/approval", "/firewall", "/workers",
+		"/addons", "/cost", "/usage", "/usage/history", "/usage/history?range=24h", "/usage/history?range=30d",
+	},
+	"servers":  {"", "/machine-config", "/usage/history"},
+	"accounts": {""}, "configs": {""}, "cost": nil, "drafts": nil, "events": nil,
+	"notifiers": nil, "operations": {"", "/log"}, "rules": nil, "schematics": {""}, "ssh-key": nil, "tokens": nil,
 	"vswitches": nil, "audit": nil, "extensions": nil, "groups": nil, "orders": nil, "people": {""},
 }
 
@@ -249,6 +271,13 @@ func missing(at string, was, is any) (out []string) {
 		}
 		for i, v := range was {
 			out = append(out, missing(fmt.Sprint(at, " ", i), v, now[i])...)
+		}
+	case float64:
+		// The last digits of a sum depend on the order of its terms.
+		now, ok := is.(float64)
+		isFraction := was != math.Trunc(was) || now != math.Trunc(now)
+		if isRounded := isFraction && math.Abs(now-was) <= 1e-12*math.Abs(was); !ok || now != was && !isRounded {
+			out = append(out, fmt.Sprintf("%s is %.200v, was %v", at, is, was))
 		}
 	default:
 		if text, ok := was.(string); ok && text != is {
