@@ -17,6 +17,7 @@ const module = "github.com/talos-manager/talos-manager/"
 var costlyPackages = []string{
 	"cmd/talos-manager",
 	"internal/cli",
+	"internal/cli/move",
 	"internal/machineconfig/recipe",
 	"internal/manage",
 	"internal/operation/addons",
@@ -29,6 +30,8 @@ var costlyPackages = []string{
 	"internal/operation/policy",
 	"internal/operation/rails",
 	"internal/operation/reconcile",
+	"internal/serve/bootconfig",
+	"internal/serve/telemetry",
 	"internal/serve/web",
 	"internal/serve/web/actions",
 	"internal/serve/web/installs",
@@ -36,6 +39,14 @@ var costlyPackages = []string{
 	"internal/serve/web/servers",
 	"internal/simulator/talosnode",
 	"test/acceptance",
+}
+
+// keepPrograms are flags of go test that keep the test programs of costly packages, so that later jobs need not link them
+// again. The files are named after the last element of the import path, which must be unique.
+var keepPrograms = []string{"-o", "bin/tests/", "-ldflags=-s -w"}
+
+func isCostly(importPath string) bool {
+	return slices.Contains(costlyPackages, strings.TrimPrefix(importPath, module))
 }
 
 // splitPackages returns the import paths of the module's packages.
@@ -47,7 +58,7 @@ func splitPackages(ctx context.Context) (quick, costly []string, err error) {
 		return nil, nil, fmt.Errorf("go list: %w", err)
 	}
 	for pkg := range strings.FieldsSeq(string(out)) {
-		if slices.Contains(costlyPackages, strings.TrimPrefix(pkg, module)) {
+		if isCostly(pkg) {
 			costly = append(costly, pkg)
 		} else {
 			quick = append(quick, pkg)

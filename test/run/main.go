@@ -81,7 +81,7 @@ func runCostly(ctx context.Context, flags []string) error {
 	if err != nil || len(p[costly]) == 0 {
 		return err
 	}
-	return runShort(ctx, p, slices.Concat(flags, slices.Sorted(maps.Keys(p[costly]))))
+	return runShort(ctx, p, slices.Concat(flags, keepPrograms, slices.Sorted(maps.Keys(p[costly]))))
 }
 
 // runShort runs short tests, and saves p with the integration tests that they declare.
@@ -109,6 +109,10 @@ func runJob(ctx context.Context, name job, workers int, flags []string) error {
 	// Packages with many tests start first, so that none is left to run alone at the end.
 	bySize := func(a, b string) int { return len(p[name][b]) - len(p[name][a]) }
 	for _, pkg := range slices.SortedFunc(maps.Keys(p[name]), bySize) {
+		flags := flags
+		if isCostly(pkg) && name != raceTests && name != racePackages {
+			flags = slices.Concat(flags, keepPrograms)
+		}
 		group.Go(func() error {
 			_, err := runPlanned(ctx, os.Stdout, flags, pkg, p[name][pkg])
 			return err
