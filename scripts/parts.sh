@@ -31,6 +31,17 @@ cache_output() {
 	find "$parts_cache" -mindepth 1 -maxdepth 1 -mtime +30 -exec rm -rf {} +
 }
 
+# fetch_conda PACKAGE SHA256 PROGRAM...: puts programs from a package of conda-forge into $out.
+fetch_conda() {
+	local package=$1 sum=$2
+	shift 2
+	curl --fail --silent --show-error --location --retry 3 --output "$out/package" \
+		"https://conda.anaconda.org/conda-forge/linux-64/$package.conda"
+	sha256sum --check --quiet <<<"$sum  $out/package"
+	unzip -p "$out/package" "pkg-$package.tar.zst" | tar --extract --zstd --directory "$out" --strip-components 1 "${@/#/bin/}"
+	rm "$out/package"
+}
+
 link_entry() {
 	[ "$(readlink "$link")" = "$entry" ] && return
 	mkdir -p "$(dirname "$link")"

@@ -60,8 +60,9 @@ tools: machine-parts
 	bash scripts/clients.sh
 	go list -C tools/release -export tool >/dev/null
 	(cd tools/web && npm ci --silent --no-audit --no-fund)
-	time for tool in $(if $(TALOS_MANAGER_KUBE_APISERVER),,kube-apiserver) pebble helm; do \
-		GOFLAGS="$$GOFLAGS $(less_inlining)" bash tools/$$tool/build.sh || exit; done
+	export GOFLAGS="$$GOFLAGS $(less_inlining)"
+	bash scripts/kubernetes.sh
+	bash tools/pebble/build.sh
 
 # It reuses what the short tests have compiled.
 lint: costly packages

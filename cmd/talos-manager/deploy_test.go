@@ -30,12 +30,13 @@ import (
 func renderChart(t *testing.T, set ...string) ([]*unstructured.Unstructured, error) {
 	t.Helper()
 	tier.Integration(t, tier.Tools)
-	const helm = "../../bin/helm/helm"
+	const helm = "../../bin/clients/helm"
 	if _, err := os.Stat(helm); err != nil {
-		tier.Missing(t, "tools/helm/build.sh was not run: %v", err)
+		tier.Missing(t, "scripts/clients.sh was not run: %v", err)
 	}
 	var stderr bytes.Buffer
-	c := exec.CommandContext(t.Context(), helm, append([]string{"../../deploy/helm/talos-manager"}, set...)...)
+	c := exec.CommandContext(t.Context(), helm, "template", "tm", "../../deploy/helm/talos-manager",
+		"--kubeconfig", os.DevNull, "--set", strings.Join(set, ","))
 	c.Stderr = &stderr
 	text, err := c.Output()
 	if err != nil {

@@ -39,7 +39,7 @@ func (p packagePath) layer() string { return p.below("internal") }
 // isForTests reports whether p is a test helper. A restore test is a feature of the product.
 func (p packagePath) isForTests() bool {
 	name := path.Base(string(p))
-	return name != "restoretest" && (name == "tier" || strings.HasSuffix(name, "test"))
+	return name != "restoretest" && (name == "tier" || name == "realkube" || strings.HasSuffix(name, "test"))
 }
 
 func areSiblings(a, b packagePath, dir string) bool {
@@ -57,6 +57,9 @@ func violation(from, to packagePath) string {
 	case from.layer() == "simulator":
 		if to.layer() != "simulator" && to != "internal/base/tier" {
 			return "the simulator must not share the product's code, or it would share its mistakes"
+		}
+		if to == "internal/simulator/realkube" {
+			return "the demo would link it"
 		}
 	case to.isForTests():
 		return "it is only for tests"
@@ -133,6 +136,8 @@ func TestForbiddenImportsAreRecognized(t *testing.T) {
 		"client":                     "internal/base/wait",
 		"internal/simulator/world":   "internal/base/wait",
 		"internal/manage":            "internal/store/storetest",
+		"internal/cli/demo":          "internal/simulator/realkube",
+		"internal/simulator":         "internal/simulator/realkube",
 		"internal/operation":         "internal/simulator",
 		"internal/fleet/condition":   "internal/store",
 		"internal/remote/talos":      "internal/remote/kube",

@@ -13,7 +13,11 @@ import (
 func TestTheVersionIsTheServers(t *testing.T) {
 	onSimulatorAndReal(t, func(l *lab) {
 		v, err := l.Version(l.Context())
-		if err != nil || v != "v1.36.3" {
+		want := "v1.36.3"
+		if l.real != nil {
+			want = l.real.Version
+		}
+		if err != nil || v != want {
 			l.Errorf("version %q, %v", v, err)
 		}
 	})

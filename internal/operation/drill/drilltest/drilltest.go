@@ -31,6 +31,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config/machine"
 
 	"github.com/talos-manager/talos-manager/internal/base/tier"
+	"github.com/talos-manager/talos-manager/internal/simulator/realkube"
 )
 
 //go:embed kubernetes.db.gz
@@ -71,23 +72,20 @@ func StartRegistry(t *testing.T) (s *httptest.Server, host string) {
 	return s, strings.TrimPrefix(s.URL, "http://")
 }
 
-// PushRealImages pushes the real etcd and kube-apiserver to a registry. If they are not built, it skips the test, or fails it in CI.
+// PushRealImages pushes the real etcd and kube-apiserver to a registry. If they are missing, it skips the test, or fails it in CI.
 func PushRealImages(t *testing.T, host string) (etcd, api string) {
 	t.Helper()
 	tier.Integration(t, tier.KubeAPIServer)
-	dir := tier.Path("bin/kube-apiserver")
-	if path := os.Getenv("TALOS_MANAGER_KUBE_APISERVER"); path != "" {
-		dir = filepath.Dir(path)
-	}
+	dir, version := realkube.Programs(t)
 	programs := map[string][]byte{}
 	for _, name := range []string{"etcd", "etcdutl", "kube-apiserver"} {
 		data, err := os.ReadFile(filepath.Join(dir, name))
-		if err != nil || runtime.GOOS != "linux" {
-			tier.Missing(t, "no real %s: run tools/kube-apiserver/build.sh (minutes, once)", name)
+		if err != nil {
+			t.Fatal(err)
 		}
 		programs[name] = data
 	}
-	etcd, api = host+"/etcd:v3.6.8", host+"/kube-apiserver:v1.36.3"
+	etcd, api = host+"/etcd:v3.6.8", host+"/kube-apiserver:"+version
 	PushImage(t, etcd, map[string][]byte{"etcd": programs["etcd"], "etcdutl": programs["etcdutl"]})
 	PushImage(t, api, map[string][]byte{"kube-apiserver": programs["kube-apiserver"]})
 	return etcd, api

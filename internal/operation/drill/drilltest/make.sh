@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # Makes kubernetes.db.gz anew: a snapshot of etcd of a real Kubernetes with three nodes, Secrets that are encrypted with the key below, and what has
-# its API server call others. Needs what tools/kube-apiserver/build.sh builds.
+# its API server call others. Needs what scripts/kubernetes.sh installs.
 set -euo pipefail
 cd "$(dirname "$0")"
-bin=$(cd ../../../../bin/kube-apiserver && pwd -P)
+bin=$(cd ../../../../bin/kubernetes && pwd -P)
 dir=$(mktemp -d)
 trap 'kill $(jobs -p) 2>/dev/null; wait; rm -rf "$dir"' EXIT
 

@@ -1,0 +1,10 @@
+# The Pod Security defaults of a machine config that Talos generates.
+apiVersion: apiserver.config.k8s.io/v1
+kind: AdmissionConfiguration
+plugins:
+  - name: PodSecurity
+    configuration:
+      apiVersion: pod-security.admission.config.k8s.io/v1
+      kind: PodSecurityConfiguration
+      defaults: {enforce: baseline, audit: restricted, warn: restricted}
+      exemptions: {namespaces: [kube-system]}
