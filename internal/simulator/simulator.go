@@ -31,6 +31,8 @@ type Options struct {
 	// SkipFirstBoot makes AddDedicated and AddCloud return servers that have already booted. Otherwise the first boot would
 	// consume a rescue boot that is armed in the meantime.
 	SkipFirstBoot bool
+	// NewKubernetes creates the world's Kubernetes. The default is kubeapi.New; see also kubeapi.NewReal.
+	NewKubernetes func(*world.World) *kubeapi.Kubernetes
 	// Outside dials addresses outside the world, such as the manager when machines fetch their config.
 	Outside func(ctx context.Context, network, addr string) (net.Conn, error)
 }
@@ -67,6 +69,9 @@ func New(o Options) (*Simulator, error) {
 	if o.Outside == nil {
 		o.Outside = (&net.Dialer{}).DialContext
 	}
+	if o.NewKubernetes == nil {
+		o.NewKubernetes = kubeapi.New
+	}
 	addrRange, err := reserveAddressRange(&o.World)
 	if err != nil {
 		return nil, err
@@ -76,7 +81,7 @@ func New(o Options) (*Simulator, error) {
 	s := &Simulator{World: world.New(o.World), options: o, addrRange: addrRange, clusters: talosnode.NewClusters()}
 	s.Factory = factory.New(s.World, factory.Options{})
 	s.Charts = chartrepo.New()
-	s.Kubernetes = kubeapi.New(s.World)
+	s.Kubernetes = o.NewKubernetes(s.World)
 	o.Cloud.Install = s.installCloudImage
 	o.Cloud.Addresses = s.cloudAddresses
 	s.Robot = hetzner.NewRobot(s.World, o.Robot)

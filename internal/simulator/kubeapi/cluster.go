@@ -22,6 +22,9 @@ type cluster struct {
 	cloud         CloudAPI
 	balancerSyncs map[types.UID]balancerSync // by Service; guarded by leaderLock
 
+	backend     backend
+	minLeaseAge time.Duration // wall-clock time before a kubelet renews its lease again
+
 	*store
 	name           string
 	world          *world.World
@@ -34,6 +37,7 @@ type cluster struct {
 	membersMu        sync.Mutex // separate from store.mu, which is held during onStoreChange
 	servers          []*apiServer
 	kubelets         map[string]*kubelet // running, by node
+	lastKubelets     map[string]*kubelet // also those that have ended
 	missedHeartbeats map[string]int      // consecutive node controller ticks, by node
 	epoch            int                 // incremented when the state is discarded
 }
@@ -42,18 +46,16 @@ func newCluster(w *world.World, name string) *cluster {
 	c := &cluster{
 		name: name, world: w, wakeup: make(chan struct{}, 1), leaderLock: make(chan struct{}, 1),
 		kubelets: map[string]*kubelet{}, missedHeartbeats: map[string]int{}, balancerSyncs: map[types.UID]balancerSync{},
+		lastKubelets: map[string]*kubelet{},
 	}
 	c.store = newStore(c.onStoreChange)
 	return c
 }
 
-// addServer registers an API server. The first one in a new cluster creates the default objects.
 func (c *cluster) addServer(s *apiServer) {
 	c.membersMu.Lock()
 	c.servers = append(c.servers, s)
 	c.membersMu.Unlock()
-	c.createDefaultObjects(s.conf)
-	c.publishRootCAs(s.conf.RootCAs)
 	c.wake()
 }
 
@@ -69,16 +71,18 @@ func (c *cluster) removeServer(s *apiServer) {
 }
 
 // isAvailable reports whether any API server can read and write. Otherwise nothing in the cluster changes.
-func (c *cluster) isAvailable() bool {
+func (c *cluster) isAvailable() bool { return c.availableServer() != nil }
+
+func (c *cluster) availableServer() *apiServer {
 	c.membersMu.Lock()
 	servers := c.servers
 	c.membersMu.Unlock()
 	for _, s := range servers {
 		if s.hasQuorum() {
-			return true
+			return s
 		}
 	}
-	return false
+	return nil
 }
 
 // apiServerVersion returns the version of the API server on a node, or "".
@@ -99,10 +103,11 @@ func (c *cluster) wipe() {
 	c.missedHeartbeats = map[string]int{}
 	servers := c.servers
 	c.membersMu.Unlock()
-	c.store.dropAll()
+	c.backend.dropAll()
 	for _, s := range servers {
-		c.createDefaultObjects(s.conf)
-		c.publishRootCAs(s.conf.RootCAs)
+		if err := c.backend.initialize(s.conf); err != nil {
+			c.world.Log.Debug("kubernetes API server outlives its etcd", "cluster", c.name, "error", err)
+		}
 	}
 }
 

@@ -36,7 +36,7 @@ func (c *cluster) runControllers(ctx context.Context) {
 			return
 		}
 		if c.isAvailable() {
-			c.reconcileOnce(ticked)
+			c.backend.reconcile(ticked)
 		}
 	}
 }

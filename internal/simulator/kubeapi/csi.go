@@ -43,15 +43,21 @@ func (c *cluster) syncCloudVolumes() {
 			if claim.Spec.VolumeName == "" {
 				c.provisionVolume(client, claim, m.Location)
 			}
-			users["pvc-"+string(claim.UID)] = m.Number
+			users[volumeNameFor(claim)] = m.Number
 		}
 	}
 	for _, v := range listTyped[*corev1.PersistentVolume](c, volumes, "") {
-		if v.Spec.CSI != nil && v.Spec.CSI.Driver == csiDriverName && v.Spec.ClaimRef != nil {
+		if isCloudVolume(v) && v.Spec.ClaimRef != nil {
 			c.syncCloudVolume(client, v, users[v.Name])
 		}
 	}
 }
+
+func isCloudVolume(v *corev1.PersistentVolume) bool {
+	return v.Spec.CSI != nil && v.Spec.CSI.Driver == csiDriverName
+}
+
+func volumeNameFor(claim *corev1.PersistentVolumeClaim) string { return "pvc-" + string(claim.UID) }
 
 // registerCSINodes labels the nodes that run the driver's node pod, and returns their servers by node name.
 func (c *cluster) registerCSINodes() map[string]*world.Machine {
@@ -120,8 +126,22 @@ func affinityTo(location string) *corev1.VolumeNodeAffinity {
 	return &corev1.VolumeNodeAffinity{Required: &corev1.NodeSelector{NodeSelectorTerms: []corev1.NodeSelectorTerm{term}}}
 }
 
+// provisionVolume also binds the claim, for lack of a simulated volume controller.
 func (c *cluster) provisionVolume(client *cloudClient, claim *corev1.PersistentVolumeClaim, location string) {
-	name, class := "pvc-"+string(claim.UID), c.cloudClassOf(claim)
+	c.createVolume(client, claim, location)
+	v, ok := getTyped[*corev1.PersistentVolume](c, volumes, "", volumeNameFor(claim))
+	if !ok {
+		return
+	}
+	updateTyped(c, claims, claim, func(claim *corev1.PersistentVolumeClaim) {
+		claim.Spec.VolumeName, claim.Spec.StorageClassName = v.Name, new(v.Spec.StorageClassName)
+		claim.Status.Phase, claim.Status.Capacity = corev1.ClaimBound, v.Spec.Capacity
+	})
+}
+
+// createVolume creates a claim's volume at Hetzner, and its PersistentVolume.
+func (c *cluster) createVolume(client *cloudClient, claim *corev1.PersistentVolumeClaim, location string) {
+	name, class := volumeNameFor(claim), c.cloudClassOf(claim)
 	labels := map[string]string{
 		"managed-by": "csi-driver", "pv-name": name, "pvc-name": claim.Name, "pvc-namespace": claim.Namespace,
 	}
@@ -140,7 +160,7 @@ func (c *cluster) provisionVolume(client *cloudClient, claim *corev1.PersistentV
 
 	capacity := corev1.ResourceList{corev1.ResourceStorage: *quantity.NewQuantity(size*gib, quantity.BinarySI)}
 	c.create(volumes, &corev1.PersistentVolume{
-		ObjectMeta: metav1.ObjectMeta{Name: name},
+		ObjectMeta: metav1.ObjectMeta{Name: name, Annotations: map[string]string{annotationProvisionedBy: csiDriverName}},
 		Spec: corev1.PersistentVolumeSpec{
 			Capacity: capacity, AccessModes: claim.Spec.AccessModes, StorageClassName: class.Name,
 			NodeAffinity: affinityTo(location),
@@ -153,10 +173,6 @@ func (c *cluster) provisionVolume(client *cloudClient, claim *corev1.PersistentV
 			PersistentVolumeReclaimPolicy: *cmp.Or(class.ReclaimPolicy, new(corev1.PersistentVolumeReclaimDelete)),
 		},
 		Status: corev1.PersistentVolumeStatus{Phase: corev1.VolumeBound},
-	})
-	updateTyped(c, claims, claim, func(claim *corev1.PersistentVolumeClaim) {
-		claim.Spec.VolumeName, claim.Spec.StorageClassName = name, &class.Name
-		claim.Status.Phase, claim.Status.Capacity = corev1.ClaimBound, capacity
 	})
 }
 

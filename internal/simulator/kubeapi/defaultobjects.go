@@ -5,6 +5,7 @@ import (
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
+	rbacv1 "k8s.io/api/rbac/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"k8s.io/apimachinery/pkg/util/rand"
@@ -33,6 +34,11 @@ func (c *cluster) createDefaultObjects(conf world.APIServer) {
 			Ports: []corev1.ServicePort{{Name: "https", Protocol: corev1.ProtocolTCP, Port: 443, TargetPort: intstr.FromInt32(6443)}},
 		},
 	})
+	c.createTalosObjects(conf)
+}
+
+// createTalosObjects creates the objects of Talos' built-in manifests, and last their inventory.
+func (c *cluster) createTalosObjects(conf world.APIServer) {
 	c.create(secrets, &corev1.Secret{
 		ObjectMeta: metav1.ObjectMeta{Namespace: metav1.NamespaceSystem, Name: "bootstrap-token-" + rand.String(6)},
 		Type:       corev1.SecretTypeBootstrapToken,
@@ -51,6 +57,20 @@ func (c *cluster) createDefaultObjects(conf world.APIServer) {
 		ObjectMeta: metav1.ObjectMeta{Namespace: metav1.NamespaceSystem, Name: inventoryName},
 		Data:       inventory,
 	})
+}
+
+// createBootstrapBindings lets kubelets get their client certificates from a real API, as Talos' 01-csr manifests do.
+func (c *cluster) createBootstrapBindings() {
+	for name, role := range map[string]string{
+		"system-bootstrap-node-bootstrapper":       "system:node-bootstrapper",
+		"system-bootstrap-approve-node-client-csr": "system:certificates.k8s.io:certificatesigningrequests:nodeclient",
+	} {
+		c.create(clusterRoleBindings, &rbacv1.ClusterRoleBinding{
+			ObjectMeta: metav1.ObjectMeta{Name: name},
+			Subjects:   []rbacv1.Subject{{Kind: rbacv1.GroupKind, Name: "system:bootstrappers:nodes"}},
+			RoleRef:    rbacv1.RoleRef{Kind: clusterRoles.kind, Name: role},
+		})
+	}
 }
 
 // publishRootCAs writes the kube-root-ca.crt ConfigMap to every namespace. The controller manager that started last wins.

@@ -11,6 +11,9 @@
 // for nodes. It has no custom resources. system:masters may do everything, nodes what kubelets do, and others what RBAC allows
 // them, with the built-in roles view, edit, admin and cluster-admin. Server-side apply merges without tracking field owners.
 // Except for lists of pods, responses are JSON even if the client prefers protobuf. It imports none of the manager's code.
+//
+// This small API serves the demo and the short tests, and gets only what they need. For all else, NewReal puts a real
+// control plane behind the same kubelets.
 package kubeapi
 
 import (
@@ -31,7 +34,8 @@ type Kubernetes struct {
 	// Cloud serves the pods of Hetzner's cloud controller and CSI driver. Set it before the first cluster starts.
 	Cloud CloudAPI
 
-	world *world.World
+	world      *world.World
+	newBackend func(*cluster) backend
 
 	mu       sync.Mutex
 	clusters map[string]*cluster
@@ -44,7 +48,7 @@ var _ world.Kubernetes = (*Kubernetes)(nil)
 
 // New returns a Kubernetes without clusters.
 func New(w *world.World) *Kubernetes {
-	return &Kubernetes{world: w, clusters: map[string]*cluster{}}
+	return &Kubernetes{world: w, newBackend: newSimulatedBackend, clusters: map[string]*cluster{}}
 }
 
 func (k *Kubernetes) getOrCreateCluster(name string) *cluster {
@@ -54,6 +58,7 @@ func (k *Kubernetes) getOrCreateCluster(name string) *cluster {
 	if c == nil {
 		c = newCluster(k.world, name)
 		c.cloud, c.cloudController = k.Cloud, &k.cloudController
+		c.backend = k.newBackend(c)
 		k.clusters[name] = c
 	}
 	return c
@@ -64,6 +69,13 @@ func (k *Kubernetes) getOrCreateCluster(name string) *cluster {
 func (k *Kubernetes) ServeAPI(ctx context.Context, clusterName string, l net.Listener, conf world.APIServer) {
 	c := k.getOrCreateCluster(clusterName)
 	s := &apiServer{cluster: c, conf: conf, clockOffsets: &k.clockOffsets}
+	if err := c.backend.initialize(conf); err != nil {
+		if ctx.Err() == nil {
+			k.world.Log.Error("kubernetes API server cannot start", "cluster", clusterName, "node", conf.Node, "error", err)
+		}
+		l.Close()
+		return
+	}
 	c.addServer(s)
 	defer c.removeServer(s)
 

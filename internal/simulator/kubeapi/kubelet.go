@@ -23,6 +23,7 @@ type kubelet struct {
 	shuttingDown chan struct{} // closed on graceful shutdown
 
 	startingSince, stoppingSince map[types.UID]time.Time // by pod; used only by the kubelet's loop
+	renewedAt                    time.Time               // of the lease; likewise
 
 	podServers podServers
 }
@@ -33,7 +34,7 @@ func (k *Kubernetes) RunKubelet(ctx context.Context, clusterName string, conf wo
 	c := k.getOrCreateCluster(clusterName)
 	kl := &kubelet{cluster: c, conf: conf, bootID: cmp.Or(conf.BootID, newUUID()), podsChanged: make(chan struct{}, 1), shuttingDown: make(chan struct{}), startingSince: map[types.UID]time.Time{}, stoppingSince: map[types.UID]time.Time{}, podServers: podServers{world: k.world}}
 	c.membersMu.Lock()
-	c.kubelets[conf.Node] = kl
+	c.kubelets[conf.Node], c.lastKubelets[conf.Node] = kl, kl
 	c.missedHeartbeats[conf.Node] = 0
 	c.membersMu.Unlock()
 	defer kl.detach()
@@ -79,6 +80,7 @@ func (k *Kubernetes) NodeShutdown(clusterName, node string, cordoned bool) (refu
 		n := o.(*corev1.Node)
 		refused = cordoned && !n.Spec.Unschedulable
 		setNodeReady(n, corev1.ConditionFalse, "KubeletNotReady", "node is shutting down")
+		n.Status.VolumesInUse = nil
 		return nil
 	})
 	kl.stopPods()
@@ -173,6 +175,14 @@ func (kl *kubelet) isShuttingDown() bool {
 	}
 }
 
+// runsPods reports whether a node's containers run. They outlive a restart of the kubelet, but not one of the machine.
+func (c *cluster) runsPods(node string) bool {
+	c.membersMu.Lock()
+	kl := c.lastKubelets[node]
+	c.membersMu.Unlock()
+	return kl != nil && !kl.isShuttingDown() && (kl.conf.IsUp == nil || kl.conf.IsUp())
+}
+
 // leaseInterval returns the time between lease renewals: the kubelet's 10 s, or more in a fast world, where a thousand renewals
 // per second would be useless.
 func (kl *kubelet) leaseInterval() time.Duration {
@@ -212,7 +222,11 @@ func (kl *kubelet) renewLease() {
 	if !ok {
 		return // the Node was deleted; a kubelet registers only at startup
 	}
+	if time.Since(kl.renewedAt) < kl.minLeaseAge {
+		return
+	}
 	now := metav1.NowMicro()
+	kl.renewedAt = now.Time
 	_, err := kl.update(leases, corev1.NamespaceNodeLease, kl.conf.Node, func(o object) error {
 		o.(*coordinationv1.Lease).Spec.RenewTime = &now
 		return nil

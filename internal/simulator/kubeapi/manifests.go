@@ -38,7 +38,7 @@ func (k *Kubernetes) ApplyManifests(clusterName string, builtIn, inline []map[st
 	var errs []error
 	for _, manifest := range namespacesFirst(inline) {
 		o := &unstructured.Unstructured{Object: manifest}
-		err := c.createFromManifest(o, inventory)
+		err := c.backend.createFromManifest(o, inventory)
 		if gvk := o.GroupVersionKind(); err != nil {
 			errs = append(errs, fmt.Errorf("error creating %s/%s/%s/%s: %w", gvk.Group, gvk.Version, gvk.Kind, o.GetName(), err))
 		}

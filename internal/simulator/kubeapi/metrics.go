@@ -56,6 +56,7 @@ func (u *nodeUsage) DeepCopyObject() runtime.Object {
 }
 
 // syncNodeMetrics publishes the load of each Ready node, while metrics-server runs. It runs before each read.
+// The objects stay in the store, because a real API server has none of them in etcd either.
 func (c *cluster) syncNodeMetrics() {
 	isServer := func(p *corev1.Pod) bool {
 		return isPodReady(p) && p.Labels["app.kubernetes.io/name"] == "metrics-server"
@@ -64,7 +65,7 @@ func (c *cluster) syncNodeMetrics() {
 		slices.ContainsFunc(listTyped[*corev1.Pod](c, pods, ""), isServer)
 	for _, u := range listTyped[*nodeUsage](c, nodeMetrics, "") {
 		if n, ok := getTyped[*corev1.Node](c, nodes, "", u.Name); !isServed || !ok || !isNodeReady(n) {
-			c.remove(nodeMetrics, "", u.Name)
+			c.store.remove(nodeMetrics, "", u.Name)
 		}
 	}
 	if !isServed {
@@ -79,11 +80,11 @@ func (c *cluster) syncNodeMetrics() {
 		usage := map[string]string{
 			"cpu": fmt.Sprintf("%.0fn", load.Cores*1e9), "memory": fmt.Sprint(load.MemoryBytes>>10, "Ki"),
 		}
-		if old, ok := getTyped[*nodeUsage](c, nodeMetrics, "", n.Name); ok {
-			updateTyped(c, nodeMetrics, old, func(u *nodeUsage) { u.Usage = usage })
+		setUsage := func(o object) error { o.(*nodeUsage).Usage = usage; return nil }
+		if _, err := c.store.update(nodeMetrics, "", n.Name, setUsage); err == nil {
 			continue
 		}
 		meta := metav1.ObjectMeta{Name: n.Name, Labels: maps.Clone(n.Labels)}
-		c.create(nodeMetrics, &nodeUsage{ObjectMeta: meta, Usage: usage})
+		c.store.create(nodeMetrics, &nodeUsage{ObjectMeta: meta, Usage: usage})
 	}
 }

@@ -51,6 +51,7 @@ func (kl *kubelet) register() bool {
 		if ready != nil && ready.Status == corev1.ConditionTrue { // the kubelet restarted: still Ready
 			conditions = n.Status.Conditions
 		}
+		desired.Status.VolumesAttached, desired.Status.VolumesInUse = n.Status.VolumesAttached, n.Status.VolumesInUse
 		n.Status = desired.Status
 		n.Status.Conditions = keepTransitionTimes(conditions, o.(*corev1.Node).Status.Conditions)
 		return nil

@@ -5,8 +5,10 @@ import (
 	"net/http"
 	"net/netip"
 	"slices"
+	"sync/atomic"
 
 	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
 )
 
 const firstNodePort = 30000
@@ -65,17 +67,23 @@ func (open nodePorts) serve(kl *kubelet, wanted map[int32]*corev1.Service) {
 	}
 }
 
-// nodePortHandler responds with the name of a ready pod of the port's Service, as that pod would.
+// nodePortHandler responds with the name of a ready pod of the port's Service, as that pod would. The pods take turns.
+// One that Kubernetes still considers ready, but whose node is down, gets status 502 in place of a timeout.
 func (c *cluster) nodePortHandler(port int32) http.HandlerFunc {
+	var turn atomic.Uint64
 	return func(w http.ResponseWriter, _ *http.Request) {
+		var ready []discoveryv1.Endpoint
 		if s := c.servicesByNodePort()[port]; s != nil && len(s.Spec.Selector) > 0 {
-			for _, e := range c.buildEndpointSlice(s).Endpoints {
-				if *e.Conditions.Ready {
-					io.WriteString(w, e.TargetRef.Name)
-					return
-				}
-			}
+			isUnready := func(e discoveryv1.Endpoint) bool { return !*e.Conditions.Ready }
+			ready = slices.DeleteFunc(c.buildEndpointSlice(s).Endpoints, isUnready)
 		}
-		panic(http.ErrAbortHandler) // kube-proxy rejects the connection
+		if len(ready) == 0 {
+			panic(http.ErrAbortHandler) // kube-proxy rejects the connection
+		}
+		e := ready[turn.Add(1)%uint64(len(ready))]
+		if !c.runsPods(*e.NodeName) {
+			w.WriteHeader(http.StatusBadGateway)
+		}
+		io.WriteString(w, e.TargetRef.Name)
 	}
 }

@@ -1,6 +1,7 @@
 package kubeapi
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"hash/fnv"
@@ -84,6 +85,8 @@ func (kl *kubelet) syncPods() {
 	}
 	all := kl.podsOnNode(kl.conf.Node)
 	kl.updateLoad(all)
+	kl.reportVolumesInUse(node, all)
+	hasPodNetwork := node.Spec.PodCIDR != "" && !lacksPodNetwork(node)
 	taken := map[string]bool{}
 	for _, p := range all {
 		taken[p.Status.PodIP] = true
@@ -96,12 +99,12 @@ func (kl *kubelet) syncPods() {
 			delete(kl.stoppingSince, p.UID)
 			kl.podServers.stop(p.UID)
 			kl.remove(pods, p.Namespace, p.Name)
-		case isPodFinished(p), lacksPodNetwork(node) && !p.Spec.HostNetwork:
+		case isPodFinished(p), !hasPodNetwork && !p.Spec.HostNetwork:
 		case kl.crashingContainer(p) != "":
 			kl.reportCrashLoop(p)
 		case isPodReady(p):
 			kl.podServers.start(p, p.Status.PodIP)
-		case kl.isStillStarting(p):
+		case kl.awaitsVolume(p), kl.isStillStarting(p):
 			kl.wakeAfter(time.Second)
 		default:
 			delete(kl.startingSince, p.UID)
@@ -192,7 +195,7 @@ func (kl *kubelet) markPodRunning(p *corev1.Pod, node *corev1.Node, address stri
 	s.Phase, s.Reason, s.Message = corev1.PodRunning, "", ""
 	s.HostIP, s.HostIPs = host, []corev1.HostIP{{IP: host}}
 	s.PodIP, s.PodIPs = address, []corev1.PodIP{{IP: address}}
-	s.QOSClass = corev1.PodQOSBurstable
+	s.QOSClass = cmp.Or(s.QOSClass, corev1.PodQOSBurstable) // a real API server has set it
 
 	if s.StartTime == nil {
 		s.StartTime = &now

@@ -1,6 +1,7 @@
 package kubeapi
 
 import (
+	"context"
 	"errors"
 	"net/http"
 	"strings"
@@ -29,14 +30,18 @@ type apiServer struct {
 
 func (s *apiServer) hasQuorum() bool { return s.conf.HasQuorum == nil || s.conf.HasQuorum() }
 
-// ServeHTTP authenticates every path. Talos runs kube-apiserver with --anonymous-auth=false, so even /version and /healthz
-// return 401 to anonymous clients (recorded: the command line of the static pod).
 func (s *apiServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.inflight.Add(1)
 	defer s.inflight.Done()
 	if offset, ok := s.clockOffsets.Load(s.conf.Node); ok {
 		w.Header().Set("Date", time.Now().Add(offset.(time.Duration)).UTC().Format(http.TimeFormat))
 	}
+	s.backend.serve(s, w, r)
+}
+
+// serveSimulated authenticates every path. Talos runs kube-apiserver with --anonymous-auth=false, so even /version and
+// /healthz return 401 to anonymous clients (recorded: the command line of the static pod).
+func (s *apiServer) serveSimulated(w http.ResponseWriter, r *http.Request) {
 	user, ok := s.authenticate(r)
 	if !ok {
 		writeError(w, apierrors.NewUnauthorized("Unauthorized"))
@@ -87,9 +92,13 @@ func (s *apiServer) awaitQuorum(q *request) error {
 	if (q.verb == "list" || q.verb == "get" || q.verb == "watch") && q.query.Get("resourceVersion") == "0" {
 		return nil
 	}
+	return s.waitForQuorum(q.http.Context())
+}
+
+func (s *apiServer) waitForQuorum(ctx context.Context) error {
 	const pause = time.Second
 	for waited := time.Duration(0); !s.hasQuorum(); waited += pause {
-		if waited >= requestTimeout || !s.world.Sleep(q.http.Context(), pause) {
+		if waited >= requestTimeout || !s.world.Sleep(ctx, pause) {
 			return apierrors.NewTimeoutError("the server was unable to return a response in the time allotted, but may still be processing the request", 0)
 		}
 	}

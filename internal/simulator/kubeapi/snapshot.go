@@ -10,7 +10,10 @@ type snapshot struct {
 
 // Snapshot saves the state of a cluster and returns an ID for Restore.
 func (k *Kubernetes) Snapshot(clusterName string) int {
-	s := k.getOrCreateCluster(clusterName).store
+	return k.getOrCreateCluster(clusterName).backend.snapshot()
+}
+
+func (s *store) snapshot() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.snapshotIsCurrent {
@@ -24,7 +27,7 @@ func (k *Kubernetes) Snapshot(clusterName string) int {
 // kubelets do not register again.
 func (k *Kubernetes) Restore(clusterName string, snapshotID int) {
 	c := k.getOrCreateCluster(clusterName)
-	c.restore(snapshotID)
+	c.backend.restore(snapshotID)
 	c.membersMu.Lock()
 	clear(c.missedHeartbeats) // a new node controller gives each node the full grace period
 	c.membersMu.Unlock()

@@ -182,6 +182,7 @@ func (k *kubeRuntime) prepareKubeletStart(key string) world.Kubelet {
 			return other != nil && currentKey == key
 		},
 		APIServerNode: k.apiServerNodeName,
+		IsUp:          func() bool { return n.ctx.Err() == nil },
 		IsIsolated:    n.isOutsideCloudNetwork,
 		FlannelAddress: func() netip.Addr {
 			args, _ := flannelArgs(n.env.Clusters.runningNodes(n))

@@ -117,13 +117,14 @@ func (n *Network) admit(c *net.TCPConn, addr string) net.Conn {
 	if nat := n.defaultClient.Load().NAT; nat != nil {
 		f.From = netip.AddrPortFrom(nat(f.To.Addr()), f.From.Port())
 	}
-	if !n.Passes(f) {
+	if !n.Passes(f) || !n.addSocket(c, addr) {
 		c.Close()
 		return nil
 	}
-	return realConn{c, f.From, n.track(&connection{f, n.Passes, func(stalled bool) {
+	forget := n.track(&connection{f, n.Passes, func(stalled bool) {
 		if stalled {
 			c.Close()
 		}
-	}})}
+	}})
+	return realConn{c, f.From, func() { forget(); n.removeSocket(c) }}
 }

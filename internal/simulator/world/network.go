@@ -27,14 +27,16 @@ type Network struct {
 	machines  map[netip.Addr]*Machine // by public address
 	pathMTUs  map[[2]*Machine]int
 	hooks     []func(*Machine)
-	realAddrs map[string]string // exposed listeners: simulated address -> real address
+	realAddrs map[string]string       // exposed listeners: simulated address -> real address
+	sockets   map[*net.TCPConn]string // established real connections, with their simulated targets
+	isCutOff  func(addr string) bool  // see CutOff; may be nil
 }
 
 func newNetwork(expose, unprivileged bool) *Network {
 	n := &Network{
 		expose: expose, unprivileged: unprivileged,
 		listeners: map[string]*listener{}, upCount: map[netip.Addr]int{}, filters: map[netip.Addr]Filter{}, realAddrs: map[string]string{},
-		machines: map[netip.Addr]*Machine{}, pathMTUs: map[[2]*Machine]int{},
+		machines: map[netip.Addr]*Machine{}, pathMTUs: map[[2]*Machine]int{}, sockets: map[*net.TCPConn]string{},
 	}
 	n.SetDefaultClient(Client{})
 	return n

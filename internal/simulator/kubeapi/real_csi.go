@@ -1,0 +1,93 @@
+package kubeapi
+
+import (
+	"slices"
+	"strconv"
+
+	"github.com/hetznercloud/hcloud-go/v2/hcloud/schema"
+	corev1 "k8s.io/api/core/v1"
+	storagev1 "k8s.io/api/storage/v1"
+
+	"github.com/talos-manager/talos-manager/internal/simulator/world"
+)
+
+// The contract of Kubernetes with the sidecars external-provisioner and external-attacher.
+const (
+	annotationSelectedNode  = "volume.kubernetes.io/selected-node"
+	annotationProvisionedBy = "pv.kubernetes.io/provisioned-by"
+	annotationNodeID        = "csi.alpha.kubernetes.io/node-id"
+	attacherFinalizer       = "external-attacher/csi-hetzner-cloud"
+)
+
+// syncCSISidecars is syncCloudVolumes for real controllers, which decide where a volume is created and attached.
+func (c *cluster) syncCSISidecars() {
+	client := c.findCloudClient(csiImage)
+	if client == nil {
+		return
+	}
+	servers := c.registerCSINodes()
+	for _, claim := range listTyped[*corev1.PersistentVolumeClaim](c, claims, "") {
+		m := servers[claim.Annotations[annotationSelectedNode]]
+		hasVolume := claim.Spec.VolumeName != "" || c.getStored(volumes, "", volumeNameFor(claim)) != nil
+		if m != nil && !hasVolume && c.cloudClassOf(claim) != nil {
+			c.createVolume(client, claim, m.Location)
+		}
+	}
+
+	attached := map[string]bool{} // by volume name
+	for _, a := range listTyped[*storagev1.VolumeAttachment](c, attachments, "") {
+		name := a.Spec.Source.PersistentVolumeName
+		if a.Spec.Attacher != csiDriverName || name == nil {
+			continue
+		}
+		attached[*name] = true
+		if v, ok := getTyped[*corev1.PersistentVolume](c, volumes, "", *name); ok && isCloudVolume(v) {
+			c.syncAttachment(client, a, "/volumes/"+v.Spec.CSI.VolumeHandle, servers[a.Spec.NodeName])
+		}
+	}
+	for _, v := range listTyped[*corev1.PersistentVolume](c, volumes, "") {
+		if isCloudVolume(v) && v.Status.Phase == corev1.VolumeReleased && !attached[v.Name] {
+			c.syncCloudVolume(client, v, 0)
+		}
+	}
+}
+
+// syncAttachment takes one step toward attaching or detaching the volume at a path of Hetzner's API. m is the node's
+// server, or nil if the driver does not run there.
+func (c *cluster) syncAttachment(client *cloudClient, a *storagev1.VolumeAttachment, path string, m *world.Machine) {
+	isWanted := a.DeletionTimestamp == nil
+	if isWanted && a.Status.Attached {
+		return
+	}
+	// The annotation outlives the Node.
+	server, err := strconv.ParseInt(a.Annotations[annotationNodeID], 10, 64)
+	if err != nil {
+		if m != nil && isWanted {
+			updateTyped(c, attachments, a, func(a *storagev1.VolumeAttachment) {
+				setAnnotation(a, annotationNodeID, strconv.FormatInt(m.Number, 10))
+				a.Finalizers = append(a.Finalizers, attacherFinalizer)
+			})
+		}
+		return
+	}
+	var found schema.VolumeGetResponse
+	if client.call("GET", path, nil, &found) != nil {
+		return
+	}
+
+	switch isAttached := found.Volume.Server != nil && *found.Volume.Server == server; {
+	case isWanted && isAttached:
+		updateTyped(c, attachments, a, func(a *storagev1.VolumeAttachment) { a.Status.Attached = true })
+	case isWanted:
+		err = client.call("POST", path+"/actions/attach", schema.VolumeActionAttachVolumeRequest{Server: server}, nil)
+	case isAttached:
+		err = client.call("POST", path+"/actions/detach", nil, nil)
+	default:
+		updateTyped(c, attachments, a, func(a *storagev1.VolumeAttachment) {
+			a.Finalizers = slices.DeleteFunc(a.Finalizers, func(f string) bool { return f == attacherFinalizer })
+		})
+	}
+	if err != nil {
+		c.world.Log.Debug("the CSI driver retries", "attachment", a.Name, "error", err)
+	}
+}
