@@ -8,6 +8,7 @@ BENCH   ?=
 FOR     ?= 30m
 DB      ?= sqlite
 STEPS   ?= 16
+KUBERNETES ?= simulated
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
 
 # All targets compile with the same settings, so they share Go's build cache. With -trimpath, so do clones in other
@@ -16,11 +17,11 @@ export CGO_ENABLED := 0
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -gcflags=all=-dwarf=false
 
 # Compilers, linters and tests need a seventh less CPU time if they collect garbage less often.
-build lint soak test test-integration test-nightly: export GOGC = 400
-build lint soak test test-integration test-nightly: export GOMEMLIMIT = 3GiB
+build lint soak trial test test-integration test-nightly: export GOGC = 400
+build lint soak trial test test-integration test-nightly: export GOMEMLIMIT = 3GiB
 test test-integration test-nightly: export TMPDIR := $(shell sh scripts/tmpdir.sh)
 
-.PHONY: demo test test-integration test-nightly soak e2e e2e-hetzner build release bench lint generate screenshots clean
+.PHONY: demo test test-integration test-nightly soak trial e2e e2e-hetzner build release bench lint generate screenshots clean
 
 demo: build ## install a cluster on a simulated Hetzner, without an account
 	bin/talos-manager demo
@@ -39,9 +40,15 @@ test-integration: ## make test, the linters and all other tests; installs their 
 test-nightly: ## what CI leaves out: the live CLI scripts of older releases, and further lifecycle runs
 	$(MAKE) -f scripts/test.mk --no-print-directory --silent --jobs=8 JOB=nightly
 
-soak: ## the lifecycle test with new seeds: FOR=30m, DB=sqlite or postgres; SEED=N replays one
-	$(GO) test -v -vet=off -timeout 0 -run '^TestLifecycle$$' ./cmd/talos-manager \
+soak: ## the lifecycle test with new seeds: FOR=30m, DB=sqlite or postgres, KUBERNETES=simulated or real; SEED=N replays one
+	$(if $(filter real,$(KUBERNETES)),bash scripts/kubernetes.sh)
+	$(GO) test -v -vet=off -timeout 0 -run '^TestLifecycle$$' ./cmd/talos-manager -lifecycle.kubernetes $(KUBERNETES) \
 		-lifecycle.database $(DB) -lifecycle.steps $(STEPS) $(if $(SEED),-lifecycle.seed $(SEED),-lifecycle.soak $(FOR))
+
+trial: ## the real serve on a simulated Hetzner whose clusters run real Kubernetes, to try by hand
+	bash scripts/clients.sh
+	bash scripts/kubernetes.sh
+	$(GO) test -v -vet=off -timeout 0 -run '^TestTrial$$' ./cmd/talos-manager -trial.manual
 
 e2e: ## against the real cluster that TALOS_E2E_CONFIG names, a talosconfig: it reboots nodes
 	bash scripts/e2e.sh

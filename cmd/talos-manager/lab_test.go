@@ -32,6 +32,7 @@ type lab struct {
 	token    string
 	pace     float64
 	machines []*world.Machine
+	real     *realKubernetes // nil if Kubernetes is simulated
 }
 
 // newLab starts a simulator with servers, dedicated ones first. The first three are control planes.
@@ -42,12 +43,17 @@ func newLab(t *testing.T, dedicated, cloud int) *lab {
 
 func newLabAtPace(t *testing.T, pace float64, dedicated, cloud int) *lab {
 	t.Helper()
-	l := &lab{t: t, pace: pace, login: hetzner.Login{User: "#ws+e2e", Password: "secret-of-robot"}, token: hetzner.Token(t.Name())}
-	sim, err := simulator.New(simulator.Options{
-		World: world.Options{Speed: pace, Expose: true, Unprivileged: os.Geteuid() != 0},
-		Robot: hetzner.RobotOptions{Logins: []hetzner.Login{l.login}},
-		Cloud: hetzner.CloudOptions{Projects: []hetzner.Project{{Token: l.token, ReadOnlyTokens: []string{readOnlyToken}}}},
-	})
+	return newLabWith(t, simulator.Options{World: world.Options{Speed: pace}}, dedicated, cloud)
+}
+
+// newLabWith adds the accounts and real sockets to a simulator's options.
+func newLabWith(t *testing.T, o simulator.Options, dedicated, cloud int) *lab {
+	t.Helper()
+	l := &lab{t: t, pace: o.World.Speed, login: hetzner.Login{User: "#ws+e2e", Password: "secret-of-robot"}, token: hetzner.Token(t.Name())}
+	o.World.Expose, o.World.Unprivileged = true, os.Geteuid() != 0
+	o.Robot.Logins = []hetzner.Login{l.login}
+	o.Cloud.Projects = []hetzner.Project{{Token: l.token, ReadOnlyTokens: []string{readOnlyToken}}}
+	sim, err := simulator.New(o)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/siderolabs/talos/pkg/machinery/nethelpers"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/simulator/talosnode"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
@@ -97,7 +98,7 @@ func (c *clusterModel) scale(count int) {
 func (c *clusterModel) verifyPool() error {
 	pools, err := c.manager.client.WorkerGroups(c.t.Context(), c.name)
 	c.must(err)
-	if len(pools.Items) == 0 || pools.Items[0].Paused {
+	if !slices.ContainsFunc(pools.Items, func(p client.WorkerGroup) bool { return p.Name == "pool" && !p.Paused }) {
 		return fmt.Errorf("the pool of %s is missing or paused", c.name)
 	}
 	return c.verifySize()
@@ -169,6 +170,7 @@ func (c *clusterModel) restoreEtcd(id string) {
 	for _, n := range c.nodes() {
 		if n.ControlPlane {
 			c.allow(1, n.Machine.Name, wiped)
+			c.markFaulty(n.Machine.Name) // a recovery is no planned work
 		}
 	}
 	c.change(func() error {

@@ -23,9 +23,10 @@ import (
 )
 
 const (
-	lifecyclePace = 100
-	checkInterval = time.Second // of the manager's loops
-	maxAttempts   = 4           // of a command and its remedies
+	lifecyclePace     = 100
+	realLifecyclePace = 50          // real controllers take no less time in a faster world
+	checkInterval     = time.Second // of the manager's loops
+	maxAttempts       = 4           // of a command and its remedies
 )
 
 // lifecycle is one run: a simulated Hetzner, a serve process, and a user with the CLI.
@@ -42,13 +43,24 @@ type lifecycle struct {
 
 	home      string // of the user
 	recipient string // the user's age key
-	killAfter time.Duration
 	history   []string
+	faults
+	onFailure func(out string) // runs before change follows a hint; may be nil
 }
 
 // newLifecycle starts a manager with accounts and no cluster. replay is the command that repeats the run.
 func newLifecycle(t *testing.T, seed uint64, replay string) *lifecycle {
-	l := &lifecycle{lab: newLabAtPace(t, lifecyclePace, 0, 0), rand: rand.New(rand.NewPCG(seed, 0)), home: t.TempDir()}
+	return startLifecycle(newLabAtPace(t, lifecyclePace, 0, 0), seed, replay)
+}
+
+// newRealLifecycle is newLifecycle on real Kubernetes.
+func newRealLifecycle(t *testing.T, seed uint64, replay string) *lifecycle {
+	return startLifecycle(newRealKubernetesLab(t, realLifecyclePace), seed, replay)
+}
+
+func startLifecycle(lab *lab, seed uint64, replay string) *lifecycle {
+	t := lab.t
+	l := &lifecycle{lab: lab, rand: rand.New(rand.NewPCG(seed, 0)), home: t.TempDir()}
 	l.spare = l.sim.AddDedicated(l.login.User, "spare")
 	l.clusters = []*clusterModel{
 		{lifecycle: l, name: "cloud"},
@@ -95,8 +107,7 @@ func (l *lifecycle) step(name string, run func()) {
 	l.history = append(l.history, "\n## "+name)
 	run()
 	l.settle()
-	l.killAfter = 0
-	l.sim.Cloud.ClearFaults()
+	l.clearFaults()
 	l.checkInvariants()
 	for _, c := range l.clusters {
 		c.awaitUsage(began)
@@ -166,14 +177,14 @@ func (l *lifecycle) cli(args ...string) string {
 	return l.exec(binaryPath(l.t), args...)
 }
 
-// change runs a command that changes servers, and kills the manager meanwhile if that fault is injected. verify judges
+// change runs a command that changes servers, and interrupts the manager meanwhile if that is injected. verify judges
 // the result by the simulator. If the command reports success, verify must agree at once. If it fails, change follows
 // its hint, and repeats it if that was not enough.
 func (l *lifecycle) change(verify func() error, args ...string) {
 	l.t.Helper()
 	for range maxAttempts {
 		wait := l.start(binaryPath(l.t), args...)
-		killed := l.killIfInjected()
+		isInterrupted := l.interruptIfInjected()
 		out, code := wait()
 		l.checkConsent()
 		if code == 0 {
@@ -186,8 +197,11 @@ func (l *lifecycle) change(verify func() error, args ...string) {
 		if isMistake := code == 2 || code == 3; isMistake {
 			l.t.Fatalf("%q is invalid:\n%s", args, out)
 		}
-		if !killed {
+		if !isInterrupted {
 			l.t.Logf("%q needs a remedy: %s", args, l.history[len(l.history)-1])
+		}
+		if l.onFailure != nil {
+			l.onFailure(out)
 		}
 		l.followHint(out)
 		if l.settle(); verify() == nil {

@@ -5,23 +5,68 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/simulator/hetzner"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
+// faults are those of the current step.
+type faults struct {
+	hasInjectedFault bool          // of any kind but faultyNodes
+	killAfter        time.Duration // from the start of the next change; 0: never
+	outage           *outage
+	faultyNodes      sync.Map // by name; the manager is not to blame for their pods and volumes
+}
+
+// An outage cuts the manager off during a change.
+type outage struct {
+	api    remoteAPI
+	after  time.Duration // on the wall clock
+	length time.Duration // in simulated time
+}
+
+func (l *lifecycle) clearFaults() {
+	l.hasInjectedFault, l.killAfter, l.outage = false, 0, nil
+	l.faultyNodes.Clear()
+	l.sim.Cloud.ClearFaults()
+}
+
+func (l *lifecycle) markFaulty(node string) { l.faultyNodes.Store(node, true) }
+
+func (l *lifecycle) isFaulty(node string) bool {
+	_, is := l.faultyNodes.Load(node)
+	return is
+}
+
 // injectFaults chooses the faults that accompany a step's action.
 func (l *lifecycle) injectFaults() {
 	if l.rand.IntN(4) == 0 {
 		l.killAfter = time.Duration(100+l.rand.IntN(2000)) * time.Millisecond
+		l.hasInjectedFault = true
 	}
 	if l.rand.IntN(4) == 0 {
 		l.loseResponses()
 	}
+	if l.rand.IntN(4) == 0 {
+		l.hasInjectedFault, l.outage = true, &outage{
+			api: pick(l.rand, remoteAPIs...), after: time.Duration(l.rand.IntN(2000)) * time.Millisecond,
+			length: pick(l.rand, 20*time.Second, 3*time.Minute, 15*time.Minute),
+		}
+	}
+}
+
+// whileCutOff returns an action whose first change begins during an outage of some minutes.
+func (l *lifecycle) whileCutOff(api remoteAPI, action func()) func() {
+	return func() {
+		l.hasInjectedFault, l.outage = true, &outage{api: api, length: 3 * time.Minute}
+		action()
+	}
 }
 
 func (l *lifecycle) loseResponses() {
+	l.hasInjectedFault = true
 	l.note("the Cloud API loses its first response to each kind of change")
 	for _, route := range []string{
 		"POST /servers", "PUT /servers/*", "DELETE /servers/*", "POST /servers/*/actions/*",
@@ -33,7 +78,22 @@ func (l *lifecycle) loseResponses() {
 	}
 }
 
-// killIfInjected kills and restarts the manager, at most once in a step, and reports whether it did.
+// interruptIfInjected cuts the manager off, and kills and restarts it, each at most once in a step. It reports whether
+// it did either.
+func (l *lifecycle) interruptIfInjected() bool {
+	o := l.outage
+	if o == nil {
+		return l.killIfInjected()
+	}
+	l.outage = nil
+	time.Sleep(o.after)
+	l.note("after %s, the manager is cut off from %s for %s", o.after, o.api, o.length)
+	defer l.cutOff(o.api)()
+	l.killIfInjected()
+	time.Sleep(l.sim.World.RealDuration(o.length))
+	return true
+}
+
 func (l *lifecycle) killIfInjected() bool {
 	if l.killAfter == 0 {
 		return false
@@ -53,6 +113,7 @@ func (c *clusterModel) pickPoolMember() *world.Machine {
 func (c *clusterModel) hangPoolMember() {
 	m := c.pickPoolMember()
 	c.note("%s hangs, also after a reset", m.Name)
+	c.markFaulty(m.Name)
 	m.SetFaults(func(f *world.Faults) { f.TalosBootHangs = true })
 	m.Reset()
 	c.allow(1, m.Name, deleted)
@@ -67,6 +128,7 @@ func (c *clusterModel) deletePoolMember() {
 
 func (l *lifecycle) deleteAtProvider(m *world.Machine) {
 	l.note("%s is deleted in the Hetzner Console", m.Name)
+	l.markFaulty(m.Name)
 	l.sim.Cloud.DeleteServer(m)
 }
 
@@ -75,7 +137,7 @@ func (c *clusterModel) awaitSuccessor(old *world.Machine) {
 	c.allow(1, c.poolPattern(), bought)
 	c.await(func() error {
 		if len(c.machines(c.poolPattern())) > c.poolSize || len(c.machines(old.Name)) == 0 {
-			c.killIfInjected()
+			c.interruptIfInjected()
 		}
 		return c.verifyReady()
 	})
@@ -121,6 +183,7 @@ func (c *clusterModel) breakAnyNode() {
 
 func (l *lifecycle) powerOff(m *world.Machine) {
 	l.note("%s is powered off", m.Name)
+	l.markFaulty(m.Name)
 	m.CutPower()
 }
 

@@ -121,6 +121,7 @@ func (c *clusterModel) wantTaintedThroughout(key string, action func()) {
 		&clientcmd.ClientConfigLoadingRules{ExplicitPath: filepath.Join(c.home, ".kube", "config")},
 		&clientcmd.ConfigOverrides{CurrentContext: "admin@" + c.name}).ClientConfig()
 	c.must(err)
+	config.Dial = c.sim.Dial // an outage must not end the watch
 	var watcher sync.WaitGroup
 	defer watcher.Wait()
 	ctx, cancel := context.WithCancel(c.t.Context())

@@ -36,6 +36,7 @@ var (
 	kubernetesVersions = []string{"v1.35.2", "v1.36.1", "v1.36.3"}
 )
 
+func (c *clusterModel) String() string         { return c.name }
 func (c *clusterModel) isUp() bool             { return c.size > 0 }
 func (c *clusterModel) isDown() bool           { return !c.isUp() }
 func (c *clusterModel) hasPoolMember() bool    { return c.poolSize > 0 }
@@ -47,6 +48,15 @@ func (c *clusterModel) nextTalos() string      { return nextVersion(talosVersion
 func (c *clusterModel) nextKubernetes() string {
 	return nextVersion(kubernetesVersions, c.nodes()[0].Kubelet)
 }
+
+// firstKubernetes returns the version of new clusters. A real control plane has only its own, and so no next one.
+func (l *lifecycle) firstKubernetes() string {
+	if l.real != nil {
+		return l.real.version
+	}
+	return kubernetesVersions[0]
+}
+
 func (c *clusterModel) poolPattern() string { return c.name + "-pool-*" }
 
 func nextVersion(all []string, current string) string {

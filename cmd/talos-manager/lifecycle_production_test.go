@@ -67,7 +67,7 @@ func (c *clusterModel) upForProduction(count int, cni string) {
 	c.allow(1, "network "+c.name, bought)
 	c.allow(1, c.apiLoadBalancer(), bought)
 	c.upInCloud(count, "--production", "--share-token", "--schedule-on-control-planes", "--cni", cni,
-		"--talos-version", talosVersions[0], "--kubernetes-version", kubernetesVersions[0])
+		"--talos-version", talosVersions[0], "--kubernetes-version", c.firstKubernetes())
 
 	addresses := c.kubectl("get", "nodes", "-o", `jsonpath={..addresses[?(@.type=="InternalIP")].address}`)
 	if strings.Count(" "+addresses, " 10.0.") != count {

@@ -18,21 +18,22 @@ import (
 )
 
 var (
-	lifecycleSeed     = flag.Uint64("lifecycle.seed", 0, "run only this seed")
-	lifecycleSoak     = flag.Duration("lifecycle.soak", 0, "start new seeds for this long")
-	lifecycleSteps    = flag.Int("lifecycle.steps", 6, "actions per seed")
-	lifecycleDatabase = flag.String("lifecycle.database", "sqlite", "sqlite or postgres")
+	lifecycleSeed       = flag.Uint64("lifecycle.seed", 0, "run only this seed")
+	lifecycleSoak       = flag.Duration("lifecycle.soak", 0, "start new seeds for this long")
+	lifecycleSteps      = flag.Int("lifecycle.steps", 6, "actions per seed")
+	lifecycleKubernetes = flag.String("lifecycle.kubernetes", "simulated", "of seeds: simulated, or real with applications")
+	lifecycleDatabase   = flag.String("lifecycle.database", "sqlite", "sqlite or postgres")
 )
 
 // An action is something that a user or the world does to a cluster.
-type action struct {
+type action[M any] struct {
 	name    string
 	weight  int
-	applies func(*clusterModel) bool
-	run     func(*clusterModel)
+	applies func(M) bool
+	run     func(M)
 }
 
-var actions = []action{
+var actions = []action[*clusterModel]{
 	{"up", 12, (*clusterModel).isDown, (*clusterModel).upAtRandom},
 	{"up with its own CNI", 5, (*clusterModel).hasNoRecord, (*clusterModel).upWithOwnCNI},
 	{"up for production", 20, (*clusterModel).canUpForProduction, (*clusterModel).upForProductionAtRandom},
@@ -72,29 +73,46 @@ var actions = []action{
 	{"sold out", 1, (*clusterModel).isUp, (*clusterModel).abandonOrder},
 }
 
+// lifecycleRuns are the fixed runs. CI has three; the others run nightly.
+var lifecycleRuns = []struct {
+	name string
+	need tier.Need
+	run  func(*testing.T)
+}{
+	{"scenario", tier.Lifecycle, runScenario},
+	{"production", tier.Lifecycle, runProductionScenario},
+	{"applications", tier.Lifecycle, runApplicationsScenario},
+	{"usage", tier.Nightly, runUsageScenario},
+	{"slow", tier.Nightly, runSlowNodesScenario},
+	{"own-cni", tier.Nightly, runOwnCNIScenario},
+	{"disaster", tier.Nightly, runDisasterScenario},
+	{"1", tier.Nightly, seedRun(1, "simulated")},
+	{"2", tier.Nightly, seedRun(2, "simulated")},
+	{"3", tier.Nightly, seedRun(3, "simulated")},
+	{"real-1", tier.Nightly, seedRun(1, "real")},
+}
+
 func TestLifecycle(t *testing.T) {
-	tier.Integration(t, tier.Lifecycle)
 	t.Parallel()
-	seeds := []uint64{1, 2, 3}
 	switch {
 	case *lifecycleSoak > 0:
 		soak(t)
-		return
 	case *lifecycleSeed != 0:
-		seeds = []uint64{*lifecycleSeed}
+		runSeed(t, *lifecycleSeed, *lifecycleKubernetes)
 	default:
-		t.Run("scenario", runScenario)
-		t.Run("production", runProductionScenario)
-		t.Run("usage", runUsageScenario)
-		t.Run("slow", runSlowNodesScenario)
-		t.Run("own-cni", runOwnCNIScenario)
-		t.Run("disaster", runDisasterScenario)
+		for _, r := range lifecycleRuns {
+			t.Run(r.name, func(t *testing.T) {
+				tier.Integration(t, r.need)
+				r.run(t)
+			})
+		}
 	}
-	for _, seed := range seeds {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			t.Parallel()
-			runSeed(t, seed)
-		})
+}
+
+func seedRun(seed uint64, kubernetes string) func(*testing.T) {
+	return func(t *testing.T) {
+		t.Parallel()
+		runSeed(t, seed, kubernetes)
 	}
 }
 
@@ -115,29 +133,43 @@ func runScenario(t *testing.T) {
 	l.step("restore after a scale-down", c.restoreAfterScaleDown)
 	l.step("destroy", c.destroy)
 	l.step("up after destroy", func() { c.upInCloud(2) })
-	l.step("scale the pool", func() { c.scale(1) })
-	l.step("roll the pool", c.rollPool)
+	l.step("scale the pool", l.whileCutOff(hetznerAPI, func() { c.scale(1) }))
+	l.step("roll the pool", l.whileCutOff(talosAPI, c.rollPool))
 	l.step("configure the pool", c.configurePool)
-	l.step("delete the pool", c.deletePool)
+	l.step("delete the pool", l.whileCutOff(kubernetesAPI, c.deletePool))
 	l.step("down", func() { c.down() })
 	l.step("up after down", func() { c.upInCloud(2) })
 }
 
-func runSeed(t *testing.T, seed uint64) {
-	l := newLifecycle(t, seed, fmt.Sprintf("make soak SEED=%d STEPS=%d DB=%s", seed, *lifecycleSteps, *lifecycleDatabase))
+func runSeed(t *testing.T, seed uint64, kubernetes string) {
+	replay := fmt.Sprintf("make soak SEED=%d STEPS=%d DB=%s KUBERNETES=%s",
+		seed, *lifecycleSteps, *lifecycleDatabase, kubernetes)
+	switch kubernetes {
+	case "simulated":
+		l := newLifecycle(t, seed, replay)
+		runAtRandom(l, seed, actions, l.clusters, l.step)
+	case "real":
+		a := newApplications(newRealLifecycle(t, seed, replay))
+		runAtRandom(a.lifecycle, seed, applicationActions, []*applications{a}, a.step)
+	default:
+		t.Fatalf("unknown Kubernetes %q, want simulated or real", kubernetes)
+	}
+}
+
+func runAtRandom[M fmt.Stringer](l *lifecycle, seed uint64, all []action[M], models []M, step func(string, func())) {
 	for i := range uint64(*lifecycleSteps) {
 		l.rand = rand.New(rand.NewPCG(seed, i)) // so that a retry in one step does not change the next
-		c := pick(l.rand, l.clusters...)
-		var choices []action
-		for _, a := range actions {
-			if a.applies(c) {
-				choices = append(choices, slices.Repeat([]action{a}, a.weight)...)
+		model := pick(l.rand, models...)
+		var choices []action[M]
+		for _, a := range all {
+			if a.applies(model) {
+				choices = append(choices, slices.Repeat([]action[M]{a}, a.weight)...)
 			}
 		}
 		a := pick(l.rand, choices...)
-		l.step(a.name+": "+c.name, func() {
+		step(a.name+": "+model.String(), func() {
 			l.injectFaults()
-			a.run(c)
+			a.run(model)
 		})
 	}
 }
@@ -151,7 +183,7 @@ func soak(t *testing.T) {
 		workers.Go(func() {
 			for time.Now().Before(deadline) {
 				next := seed.Add(1)
-				t.Run(fmt.Sprint(next), func(t *testing.T) { runSeed(t, next) })
+				t.Run(fmt.Sprint(next), func(t *testing.T) { runSeed(t, next, *lifecycleKubernetes) })
 			}
 		})
 	}
