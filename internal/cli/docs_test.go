@@ -135,7 +135,7 @@ func findInvocations(line string) (calls [][]string) {
 		case strings.HasPrefix(word, "#"):
 			end()
 			return calls
-		case slices.Contains([]string{"|", "&&", ";", ">", "<"}, word):
+		case slices.Contains([]string{"|", "&", "&&", ";", ">", "<"}, word):
 			end()
 		case in:
 			call = append(call, strings.Trim(word, `"'`))
