@@ -61,7 +61,7 @@ func TestKubernetesAcceptsTheChart(t *testing.T) {
 	t.Parallel()
 	cluster := &kubetest.Server{}
 	cluster.RequireStarted(t)
-	defer cluster.Stop()
+	t.Cleanup(cluster.Stop)
 	cluster.StartControllers(t)
 	admin := cluster.Admin(t)
 	config, err := clientcmd.RESTConfigFromKubeConfig(kubetest.Kubeconfig(cluster.URL, cluster.CA, cluster.CA, "admin", "system:masters"))

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"testing"
 
-	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
@@ -22,7 +21,7 @@ var applicationActions = []action[*applications]{
 	{"upgrade Talos", 3, (*applications).hasOldTalos, func(a *applications) { a.maintain(a.upgradeTalos) }},
 	{"roll the pool", 3, always, func(a *applications) { a.maintain(a.rollPool) }},
 	{"roll a pool with a local volume", 1, always, (*applications).rollWithLocalVolume},
-	{"scale the pool", 3, always, func(a *applications) { a.scale(5 - a.poolSize) }},
+	{"scale the pool", 3, always, (*applications).resizePool},
 	{"scale down beside a local volume", 2, always, (*applications).scaleDownBesideLocalVolume},
 	{"scale down while cut off", 2, always, (*applications).scaleDownWhileCutOff},
 	{"delete the last pool of a location", 2, always, (*applications).deleteLastPoolOfLocation},
@@ -56,6 +55,9 @@ func runApplicationsScenario(t *testing.T) {
 	a.step("recover etcd", a.recoverEtcd)
 	a.wantExpectedFailures(t)
 }
+
+// resizePool scales the pool from two to three, or back.
+func (a *applications) resizePool() { a.scale(2 + 3 - a.poolSize) }
 
 func (a *applications) rebootCluster() {
 	before := a.bootIDs()
@@ -109,8 +111,8 @@ func (a *applications) rebootAtBudgetLimit() {
 // extraApp is a Deployment of one pod with a claim, all of one name.
 type extraApp struct {
 	name      string
-	claimSpec string // YAML lines, each
-	podSpec   string
+	claimSpec string // a line of YAML
+	podSpec   string // likewise
 }
 
 const extraAppManifest = `
@@ -241,7 +243,12 @@ func (a *applications) deployWhatCannotStart() {
 }
 
 func (a *applications) awaitPending(app string) {
-	a.await(a.objectHas(string(corev1.PodPending), `{.items[?(@.status.phase=="Pending")].status.phase}`, "pods", "-l", "app="+app))
+	a.await(func() error {
+		if !a.isPending(app) {
+			return fmt.Errorf("%s has no Pending pod", app)
+		}
+		return nil
+	})
 }
 
 // powerOffNodeWithVolume leaves a new pod waiting for the Cloud volume that the dead node still holds.
@@ -254,6 +261,6 @@ func (a *applications) powerOffNodeWithVolume() {
 }
 
 func (a *applications) restoreManagerAfterScaling() {
-	a.restoreManager(pick(a.rand, backupRestore, databaseCopy), func() { a.scale(5 - a.poolSize) })
+	a.restoreManager(pick(a.rand, backupRestore, databaseCopy), a.resizePool)
 	a.resumeClusters()
 }

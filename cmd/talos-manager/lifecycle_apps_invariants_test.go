@@ -196,13 +196,13 @@ func (w *webClient) get(ctx context.Context) error {
 // quarter of an hour in simulated time.
 const statusDelay = 20 * checkInterval
 
-// checkStatus reports each application that status does not name within a time.
+// checkStatus reports each application of which status names no object, such as default/web-1, within a time.
 func (a *applications) checkStatus(within time.Duration, apps ...string) {
 	for deadline := time.Now().Add(within); len(apps) > 0; time.Sleep(2 * checkInterval) {
 		isLate := time.Now().After(deadline)
 		status := a.cli("status")
 		apps = slices.DeleteFunc(slices.Clone(apps), func(app string) bool {
-			return regexp.MustCompile(`\b` + app + `\b`).MatchString(status)
+			return regexp.MustCompile(appsNamespace + `/\S*` + app).MatchString(status)
 		})
 		if isLate {
 			for _, app := range apps {

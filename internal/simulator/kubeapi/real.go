@@ -32,7 +32,7 @@ type StartFunc func(ctx context.Context, cluster string, workloads http.Handler)
 func NewReal(w *world.World, start StartFunc) *Kubernetes {
 	k := New(w)
 	k.newBackend = func(c *cluster) backend {
-		c.minLeaseAge = time.Second // a real write costs a thousand times more
+		c.minLeaseAge = time.Second // real writes are costly
 		return &realBackend{cluster: c, start: start, log: w.Log.With("cluster", c.name)}
 	}
 	return k
@@ -66,7 +66,11 @@ func (b *realBackend) ensureStarted() (err error) {
 	}
 	b.mirror = newMirror(b.cluster.store, b.controlPlane, b.log)
 	b.resume()
-	if w.Go(func(ctx context.Context) { <-ctx.Done(); b.dropAll() }); w.Context().Err() != nil { // too late for Go
+	w.Go(func(ctx context.Context) {
+		<-ctx.Done()
+		b.dropAll()
+	})
+	if w.Context().Err() != nil { // a closed world starts no goroutine
 		b.stop()
 		return errStopped
 	}

@@ -79,7 +79,7 @@ func (m *mirror) listAndWatch(ctx context.Context, res *resource) error {
 	if err != nil {
 		return err
 	}
-	defer body.Close() //nolint:errcheck // only read
+	defer body.Close()
 
 	for events := json.NewDecoder(body); ; {
 		var event metav1.WatchEvent

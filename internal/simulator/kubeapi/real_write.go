@@ -177,7 +177,7 @@ func (m *mirror) do(ctx context.Context, c call, out any) error {
 	if err != nil {
 		return err
 	}
-	defer body.Close() //nolint:errcheck // only read
+	defer body.Close()
 	return json.NewDecoder(body).Decode(out)
 }
 
@@ -203,7 +203,7 @@ func (m *mirror) open(ctx context.Context, c call) (io.ReadCloser, error) {
 	if response.StatusCode < http.StatusMultipleChoices {
 		return response.Body, nil
 	}
-	defer response.Body.Close() //nolint:errcheck // only read
+	defer response.Body.Close()
 	status := metav1.Status{Code: int32(response.StatusCode), Message: response.Status}
 	json.NewDecoder(response.Body).Decode(&status) //nolint:errcheck // an unknown path gets plain text
 	return nil, &apierrors.StatusError{ErrStatus: status}

@@ -34,7 +34,7 @@ func (c *ControlPlane) fetchSnapshot(ctx context.Context) (data []byte, err erro
 	if err != nil {
 		return nil, err
 	}
-	defer response.Body.Close() //nolint:errcheck // only read
+	defer response.Body.Close()
 
 	for messages := json.NewDecoder(response.Body); ; {
 		var message struct{ Result *struct{ Blob []byte } }
