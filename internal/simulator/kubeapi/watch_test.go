@@ -1,6 +1,7 @@
 package kubeapi_test
 
 import (
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -8,8 +9,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/watch"
-	"k8s.io/client-go/informers"
 	"k8s.io/client-go/tools/cache"
 )
 
@@ -156,21 +157,21 @@ func TestAnExpiredVersionIsGone(t *testing.T) {
 func TestInformerCacheStaysCurrent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, 100)
-		factory := informers.NewSharedInformerFactory(l.adminClient(), 0)
-		nodes := factory.Core().V1().Nodes()
-		informer := nodes.Informer()
-		factory.Start(t.Context().Done())
+		// Package informers would do the same, but takes half a minute to compile.
+		nodes := cache.NewListWatchFromClient(l.adminClient().CoreV1().RESTClient(), "nodes", "", fields.Everything())
+		informer := cache.NewSharedInformer(nodes, &corev1.Node{}, 0)
+		go informer.RunWithContext(t.Context())
 		if !cache.WaitForCacheSync(t.Context().Done(), informer.HasSynced) {
 			t.Fatal("never in sync")
 		}
 		l.startKubelet("w-1", nil)
 		l.eventually("the informer sees w-1 Ready", func() bool {
-			n, err := nodes.Lister().Get("w-1")
-			return err == nil && readyCondition(n).Status == corev1.ConditionTrue
+			n, exists, err := informer.GetStore().GetByKey("w-1")
+			return err == nil && exists && readyCondition(n.(*corev1.Node)).Status == corev1.ConditionTrue
 		})
 		if err := l.adminClient().CoreV1().Nodes().Delete(t.Context(), "w-1", metav1.DeleteOptions{}); err != nil {
 			t.Fatal(err)
 		}
-		l.eventually("the informer sees w-1 go", func() bool { _, err := nodes.Lister().Get("w-1"); return apierrors.IsNotFound(err) })
+		l.eventually("the informer sees w-1 go", func() bool { return !slices.Contains(informer.GetStore().ListKeys(), "w-1") })
 	})
 }
