@@ -3,6 +3,7 @@ package kubeapi
 import (
 	"net/http"
 
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
@@ -21,6 +22,8 @@ type backend interface {
 	serve(s *apiServer, w http.ResponseWriter, r *http.Request)
 	// reconcile runs the simulated controllers once; see reconcileOnce.
 	reconcile(ticked bool)
+	// lacksDevice reports whether a pod cannot mount a Cloud volume, whatever Kubernetes believes about it.
+	lacksDevice(p *corev1.Pod) bool
 	// createFromManifest creates an object that neither exists nor is in the inventory, and adds it to the inventory.
 	createFromManifest(o *unstructured.Unstructured, inventory map[string]string) error
 
@@ -60,6 +63,8 @@ func (b simulatedBackend) serve(s *apiServer, w http.ResponseWriter, r *http.Req
 }
 
 func (b simulatedBackend) reconcile(ticked bool) { b.cluster.reconcileOnce(ticked) }
+
+func (simulatedBackend) lacksDevice(*corev1.Pod) bool { return false }
 
 func (b simulatedBackend) createFromManifest(o *unstructured.Unstructured, inventory map[string]string) error {
 	return b.cluster.createFromManifest(o, inventory)

@@ -19,16 +19,21 @@ const cloudToken = "token"
 func newCloudLab(t *testing.T) (*lab, *hetzner.Cloud) {
 	l := &lab{T: t, world: world.New(world.Options{Speed: 500, Seed: 1}), ca: newTestCA(t)}
 	t.Cleanup(l.world.Close)
-	cloud := hetzner.NewCloud(l.world, hetzner.CloudOptions{Projects: []hetzner.Project{{Token: cloudToken}}})
-	l.world.AddMachine(world.Spec{
-		Kind: world.Cloud, Number: 7, Name: "w-1", Project: cloudToken, Product: "cx33", Location: "fsn1",
-	})
 	l.kube = kubeapi.New(l.world)
-	l.kube.Cloud = cloud.Call
+	cloud := l.addCloud()
 	l.startServer("cp-1", apiAddress)
 	l.startKubelet("w-1", nil)
 	l.eventually("the node registers", func() bool { return l.getNode(l.adminClient(), "w-1").Name != "" })
 	return l, cloud
+}
+
+func (l *lab) addCloud() *hetzner.Cloud {
+	cloud := hetzner.NewCloud(l.world, hetzner.CloudOptions{Projects: []hetzner.Project{{Token: cloudToken}}})
+	l.world.AddMachine(world.Spec{
+		Kind: world.Cloud, Number: 7, Name: "w-1", Project: cloudToken, Product: "cx33", Location: "fsn1",
+	})
+	l.kube.Cloud = cloud.Call
+	return cloud
 }
 
 func (l *lab) must(_ any, err error) {

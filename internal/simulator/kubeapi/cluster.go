@@ -70,6 +70,12 @@ func (c *cluster) removeServer(s *apiServer) {
 	}
 }
 
+func (c *cluster) hasServers() bool {
+	c.membersMu.Lock()
+	defer c.membersMu.Unlock()
+	return len(c.servers) > 0
+}
+
 // isAvailable reports whether any API server can read and write. Otherwise nothing in the cluster changes.
 func (c *cluster) isAvailable() bool { return c.availableServer() != nil }
 

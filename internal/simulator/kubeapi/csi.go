@@ -61,25 +61,36 @@ func volumeNameFor(claim *corev1.PersistentVolumeClaim) string { return "pvc-" +
 
 // registerCSINodes labels the nodes that run the driver's node pod, and returns their servers by node name.
 func (c *cluster) registerCSINodes() map[string]*world.Machine {
-	servers, machines := map[string]*world.Machine{}, c.world.Machines()
+	servers := map[string]*world.Machine{}
 	for _, p := range listTyped[*corev1.Pod](c, pods, "") {
 		env := c.runningEnv(p, csiImage)
 		n, exists := getTyped[*corev1.Node](c, nodes, "", p.Spec.NodeName)
 		if isNodePod := env != nil && env["HCLOUD_TOKEN"] == ""; !isNodePod || !exists {
 			continue
 		}
-		i := slices.IndexFunc(machines, func(m *world.Machine) bool { return m.Kind == world.Cloud && isMachineOf(m, n) })
-		if i < 0 {
+		m := c.cloudServerOf(n.Name)
+		if m == nil {
 			continue
 		}
-		servers[n.Name] = machines[i]
+		servers[n.Name] = m
 		if n.Labels[labelCSILocation] == "" {
 			updateTyped(c, nodes, n, func(n *corev1.Node) {
-				metav1.SetMetaDataLabel(&n.ObjectMeta, labelCSILocation, machines[i].Location)
+				metav1.SetMetaDataLabel(&n.ObjectMeta, labelCSILocation, m.Location)
 			})
 		}
 	}
 	return servers
+}
+
+// cloudServerOf returns the Cloud server of a node, or nil.
+func (c *cluster) cloudServerOf(node string) *world.Machine {
+	n, exists := getTyped[*corev1.Node](c, nodes, "", node)
+	for _, m := range c.world.Machines() {
+		if exists && m.Kind == world.Cloud && isMachineOf(m, n) {
+			return m
+		}
+	}
+	return nil
 }
 
 // cloudClaimsOf returns a pod's claims that belong to the driver.

@@ -28,6 +28,18 @@ func (kl *kubelet) awaitsVolume(p *corev1.Pod) bool {
 	})
 }
 
+// markPodCreating reports that a pod's containers wait for a mount.
+func markPodCreating(p *corev1.Pod) {
+	p.Status.Phase, p.Status.ContainerStatuses = corev1.PodPending, nil
+	setPodReady(p, corev1.ConditionFalse)
+	for _, c := range p.Spec.Containers {
+		waiting := corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "ContainerCreating"}}
+		p.Status.ContainerStatuses = append(p.Status.ContainerStatuses, corev1.ContainerStatus{
+			Name: c.Name, Image: c.Image, State: waiting,
+		})
+	}
+}
+
 // reportVolumesInUse keeps a real controller manager from detaching the volumes of the node's pods. A node that loses
 // power therefore holds its volumes.
 func (kl *kubelet) reportVolumesInUse(n *corev1.Node, onNode []*corev1.Pod) {

@@ -102,6 +102,9 @@ func (kl *kubelet) syncPods() {
 		case isPodFinished(p), !hasPodNetwork && !p.Spec.HostNetwork:
 		case kl.crashingContainer(p) != "":
 			kl.reportCrashLoop(p)
+		case kl.backend.lacksDevice(p):
+			updateTyped(kl.cluster, pods, p, markPodCreating)
+			kl.wakeAfter(5 * time.Second)
 		case isPodReady(p):
 			kl.podServers.start(p, p.Status.PodIP)
 		case kl.awaitsVolume(p), kl.isStillStarting(p):

@@ -21,6 +21,8 @@ type ControlPlane interface {
 	RunControllers(ctx context.Context, rootCAs []byte, flags ...string) error
 	Snapshot(ctx context.Context) (id int, err error)
 	Restore(ctx context.Context, id int) error
+	Stop() error
+	Restart(ctx context.Context) error
 	Close() error
 }
 
@@ -47,34 +49,72 @@ type realBackend struct {
 
 	mu           sync.Mutex // held while the control plane starts, stops, or handles a snapshot
 	controlPlane ControlPlane
-	pause        func() // stops the mirror and the controllers; nil unless the control plane runs
+	pause        func()    // stops the mirror and the controllers; nil unless the control plane runs
+	usedAt       time.Time // when it was last started or available
+	isClosed     bool
 }
 
-var errStopped = errors.New("the control plane has stopped")
+// maxIdleTime is how long a control plane runs without an API server in front of it, as after its nodes were deleted.
+// It needs half a gigabyte of memory.
+const maxIdleTime = 10 * time.Minute
+
+var errClosed = errors.New("the control plane is closed")
 
 // ensureStarted requires b.mu.
 func (b *realBackend) ensureStarted() (err error) {
+	w := b.cluster.world
+	defer func() { b.usedAt = time.Now() }()
 	switch {
+	case b.isClosed:
+		return errClosed
 	case b.pause != nil:
 		return nil
 	case b.mirror != nil:
-		return errStopped
+		return b.resumeUnless(b.controlPlane.Restart(w.Context()))
 	}
-	w := b.cluster.world
+
 	if b.controlPlane, err = b.start(w.Context(), b.cluster.name, http.HandlerFunc(b.serveWorkloads)); err != nil {
 		return err
 	}
 	b.mirror = newMirror(b.cluster.store, b.controlPlane, b.log)
-	b.resume()
 	w.Go(func(ctx context.Context) {
-		<-ctx.Done()
-		b.dropAll()
+		defer b.dropAll()
+		for w.Sleep(ctx, time.Minute) {
+			b.stopIfIdle()
+		}
 	})
-	if w.Context().Err() != nil { // a closed world starts no goroutine
-		b.stop()
-		return errStopped
+	return b.resumeUnless(w.Context().Err()) // a closed world has started no goroutine
+}
+
+// resumeUnless resumes after a start of the control plane, or closes it if that start has failed with err.
+func (b *realBackend) resumeUnless(err error) error {
+	if err != nil {
+		b.close()
+		return err
 	}
+	b.resume()
 	return nil
+}
+
+// stopIfIdle keeps the data, because a powered-off node may return, or a backup may be restored.
+func (b *realBackend) stopIfIdle() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.cluster.hasServers() {
+		b.usedAt = time.Now()
+	}
+	if b.pause != nil && time.Since(b.usedAt) > b.cluster.world.RealDuration(maxIdleTime) {
+		b.suspend()
+		b.report("stop", b.controlPlane.Stop())
+	}
+}
+
+// suspend undoes resume.
+func (b *realBackend) suspend() {
+	if b.pause != nil {
+		b.pause()
+		b.pause = nil
+	}
 }
 
 // resume starts the mirror and the controllers, and returns when the mirror is current.
@@ -184,33 +224,28 @@ func (b *realBackend) snapshot() (id int) {
 func (b *realBackend) restore(id int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.pause == nil { // the snapshot is from another world
+	if b.mirror == nil || b.isClosed { // the snapshot is from another world
 		return
 	}
-	b.pause()
-	if err := b.controlPlane.Restore(b.cluster.world.Context(), id); err != nil {
-		b.report("restore a snapshot", err)
-		b.stop()
-		return
-	}
-	b.resume()
+	b.suspend()
+	b.report("restore a snapshot", b.resumeUnless(b.controlPlane.Restore(b.cluster.world.Context(), id)))
+	b.usedAt = time.Now()
 }
 
-// dropAll stops the control plane for good. A new etcd gets another cluster name.
+// dropAll closes the control plane for good. A new etcd gets another cluster name.
 func (b *realBackend) dropAll() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.stop()
+	if b.mirror != nil && !b.isClosed {
+		b.close()
+	}
 }
 
-func (b *realBackend) stop() {
-	if b.pause == nil {
-		return
-	}
-	b.pause()
-	b.pause = nil
+func (b *realBackend) close() {
+	b.suspend()
+	b.isClosed = true
 	b.cluster.store.dropAll()
 	if err := b.controlPlane.Close(); err != nil {
-		b.log.Error("real Kubernetes failed", "action", "stop", "error", err)
+		b.log.Error("real Kubernetes failed", "action", "close", "error", err)
 	}
 }

@@ -1,8 +1,10 @@
 package kubeapi
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/hetznercloud/hcloud-go/v2/hcloud/schema"
 	corev1 "k8s.io/api/core/v1"
@@ -42,7 +44,7 @@ func (c *cluster) syncCSISidecars() {
 		}
 		attached[*name] = true
 		if v, ok := getTyped[*corev1.PersistentVolume](c, volumes, "", *name); ok && isCloudVolume(v) {
-			c.syncAttachment(client, a, "/volumes/"+v.Spec.CSI.VolumeHandle, servers[a.Spec.NodeName])
+			c.syncAttachment(client, a, v, servers[a.Spec.NodeName])
 		}
 	}
 	for _, v := range listTyped[*corev1.PersistentVolume](c, volumes, "") {
@@ -52,9 +54,35 @@ func (c *cluster) syncCSISidecars() {
 	}
 }
 
-// syncAttachment takes one step toward attaching or detaching the volume at a path of Hetzner's API. m is the node's
-// server, or nil if the driver does not run there.
-func (c *cluster) syncAttachment(client *cloudClient, a *storagev1.VolumeAttachment, path string, m *world.Machine) {
+// attachedServer returns the ID of the server that has a volume, or 0 if it is detached or deleted.
+func (cc *cloudClient) attachedServer(v *corev1.PersistentVolume) (int64, error) {
+	var found schema.VolumeGetResponse
+	err := cc.call("GET", "/volumes/"+v.Spec.CSI.VolumeHandle, nil, &found)
+	if err != nil && !strings.Contains(err.Error(), `"not_found"`) { // the error has Hetzner's response
+		return 0, err
+	}
+	return *cmp.Or(found.Volume.Server, new(int64)), nil
+}
+
+// lacksDevice asks Hetzner, because a restored etcd can have attachments of volumes that have moved or are gone. That
+// needs the driver's token, so without one it trusts the attachments.
+func (b *realBackend) lacksDevice(p *corev1.Pod) bool {
+	c := b.cluster
+	return slices.ContainsFunc(c.cloudVolumesOf(p), func(v *corev1.PersistentVolume) bool {
+		client, m := c.findCloudClient(csiImage), c.cloudServerOf(p.Spec.NodeName)
+		if client == nil || m == nil {
+			return false
+		}
+		server, err := client.attachedServer(v)
+		return err == nil && server != m.Number
+	})
+}
+
+// syncAttachment takes one step toward attaching or detaching a volume. m is the node's server, or nil if the driver
+// does not run there.
+func (c *cluster) syncAttachment(
+	client *cloudClient, a *storagev1.VolumeAttachment, v *corev1.PersistentVolume, m *world.Machine,
+) {
 	isWanted := a.DeletionTimestamp == nil
 	if isWanted && a.Status.Attached {
 		return
@@ -70,12 +98,13 @@ func (c *cluster) syncAttachment(client *cloudClient, a *storagev1.VolumeAttachm
 		}
 		return
 	}
-	var found schema.VolumeGetResponse
-	if client.call("GET", path, nil, &found) != nil {
+	current, err := client.attachedServer(v)
+	if err != nil {
 		return
 	}
 
-	switch isAttached := found.Volume.Server != nil && *found.Volume.Server == server; {
+	path := "/volumes/" + v.Spec.CSI.VolumeHandle
+	switch isAttached := current == server; {
 	case isWanted && isAttached:
 		updateTyped(c, attachments, a, func(a *storagev1.VolumeAttachment) { a.Status.Attached = true })
 	case isWanted:

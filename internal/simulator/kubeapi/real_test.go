@@ -2,11 +2,13 @@ package kubeapi_test
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"slices"
+	"strings"
 	"testing"
 
 	authenticationv1 "k8s.io/api/authentication/v1"
@@ -18,6 +20,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/talos-manager/talos-manager/internal/base/tier"
+	"github.com/talos-manager/talos-manager/internal/simulator/hetzner"
 	"github.com/talos-manager/talos-manager/internal/simulator/kubeapi"
 	"github.com/talos-manager/talos-manager/internal/simulator/realkube"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
@@ -29,11 +32,14 @@ func TestRealControlPlane(t *testing.T) {
 	t.Parallel()
 	programs, _ := realkube.Programs(t)
 	log := slog.New(slog.NewTextHandler(t.Output(), nil))
-	l := &lab{T: t, world: world.New(world.Options{Speed: 50, Logger: log}), ca: newTestCA(t)}
+	l := &lab{T: t, world: world.New(world.Options{Speed: 200, Logger: log}), ca: newTestCA(t)}
 	t.Cleanup(l.world.Close)
-	l.kube = kubeapi.NewReal(l.world, func(ctx context.Context, _ string, pods http.Handler) (kubeapi.ControlPlane, error) {
-		return realkube.Start(ctx, realkube.Options{Programs: programs, Workloads: pods})
+	var controlPlane *realkube.ControlPlane
+	l.kube = kubeapi.NewReal(l.world, func(ctx context.Context, _ string, pods http.Handler) (_ kubeapi.ControlPlane, err error) {
+		controlPlane, err = realkube.Start(ctx, realkube.Options{Programs: programs, Workloads: pods})
+		return controlPlane, err
 	})
+	cloud := l.addCloud()
 	l.kube.Snapshot("prod") // waits for the control plane, however long it takes to start
 	l.startServerWith(world.APIServer{Node: "cp-1", RootCAs: l.ca.pem}, apiAddress)
 	l.startKubelet("w-1", func(k *world.Kubelet) { k.ServingCSR = true })
@@ -50,6 +56,8 @@ func TestRealControlPlane(t *testing.T) {
 		{"the API server dials no webhook", (*lab).testNoEgress},
 		{"nothing is written without quorum", (*lab).testWithoutQuorum},
 		{"a restore undoes later changes", (*lab).testRestore},
+		{"a pod cannot mount a deleted volume", func(l *lab) { l.testDeletedVolume(cloud) }},
+		{"an idle control plane stops and keeps its data", func(l *lab) { l.testIdle(controlPlane) }},
 	} {
 		t.Run(test.name, func(sub *testing.T) {
 			l.T = sub
@@ -202,4 +210,45 @@ func (l *lab) testRestore() {
 		isReplaced := func(p corev1.Pod) bool { return p.DeletionTimestamp == nil && p.Status.Phase == corev1.PodRunning }
 		return err == nil && len(pods.Items) == 2 && isReplaced(pods.Items[0]) && isReplaced(pods.Items[1])
 	})
+}
+
+func (l *lab) testDeletedVolume(cloud *hetzner.Cloud) {
+	l.runImage("hcloud-csi-driver", map[string]string{"HCLOUD_TOKEN": cloudToken})
+	l.runImage("hcloud-csi-driver-node", nil)
+	l.applyManifests(`
+- {apiVersion: storage.k8s.io/v1, kind: StorageClass, metadata: {name: cloud}, provisioner: csi.hetzner.cloud,
+   volumeBindingMode: WaitForFirstConsumer}
+- {apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: data},
+   spec: {storageClassName: cloud, accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}`)
+	source := corev1.VolumeSource{PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: "data"}}
+	l.runImage("db", nil, corev1.Volume{Name: "data", VolumeSource: source})
+	admin := l.adminClient()
+	awaitPhase := func(want corev1.PodPhase) {
+		l.eventually("the pod is "+string(want), func() bool {
+			p, err := admin.CoreV1().Pods("default").Get(l.Context(), "db", metav1.GetOptions{})
+			return err == nil && p.Status.Phase == want
+		})
+	}
+	awaitPhase(corev1.PodRunning)
+
+	path := fmt.Sprint("/volumes/", cloud.Volumes(cloudToken)[0].ID)
+	cloud.Submit(cloudToken, "POST", path+"/actions/detach", nil)
+	l.eventually("the volume is deleted", func() bool { return cloud.Call(cloudToken, "DELETE", path, nil, nil) == nil })
+	awaitPhase(corev1.PodPending)
+	l.must(nil, admin.CoreV1().Pods("default").Delete(l.Context(), "db", metav1.DeleteOptions{}))
+	l.eventually("the attachment is released", func() bool {
+		all, err := admin.StorageV1().VolumeAttachments().List(l.Context(), metav1.ListOptions{})
+		return err == nil && len(all.Items) == 0
+	})
+}
+
+func (l *lab) testIdle(controlPlane *realkube.ControlPlane) {
+	l.must(nil, l.createConfigMap("kept"))
+	l.stopServer()
+	l.eventually("the API server stops", func() bool {
+		conn, err := net.Dial("tcp", strings.TrimPrefix(controlPlane.URL(), "https://"))
+		return err != nil || conn.Close() != nil
+	})
+	l.startServerWith(world.APIServer{Node: "cp-1", RootCAs: l.ca.pem}, apiAddress)
+	l.eventually("the data is back", func() bool { return apierrors.IsAlreadyExists(l.createConfigMap("kept")) })
 }

@@ -29,8 +29,8 @@ type Options struct {
 	APIServerFlags []string // override the defaults
 }
 
-// ControlPlane is a running etcd and API server. Its methods are safe for concurrent use, except that Snapshot, Restore
-// and Close must not overlap.
+// ControlPlane is a running etcd and API server. Its methods are safe for concurrent use, except that those
+// which stop or start it, and Snapshot, must not overlap.
 type ControlPlane struct {
 	options             Options
 	dir                 string // for configuration, data and logs
@@ -70,7 +70,7 @@ func (c *ControlPlane) start(ctx context.Context) error {
 	if err := c.serveEgress(credentials); err != nil {
 		return err
 	}
-	return c.startServers(ctx)
+	return c.Restart(ctx)
 }
 
 // Close stops the servers and deletes their data. It returns an error if one of them had exited by itself.
@@ -82,12 +82,16 @@ func (c *ControlPlane) Close() error {
 	return errors.Join(append(errs, os.RemoveAll(c.dir))...)
 }
 
-// URL returns the address of the API server. It stays the same after Restore.
+// Stop stops etcd and the API server, and keeps their data for Restart and Restore. Stop the controllers first.
+func (c *ControlPlane) Stop() error { return c.stopServers() }
+
+// URL returns the address of the API server. It stays the same after a restart.
 func (c *ControlPlane) URL() string { return "https://" + c.api }
 
 func (c *ControlPlane) path(name string) string { return filepath.Join(c.dir, name) }
 
-func (c *ControlPlane) startServers(ctx context.Context) error {
+// Restart starts etcd and the API server after Stop, and waits until they are ready.
+func (c *ControlPlane) Restart(ctx context.Context) error {
 	running, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	servers, running := errgroup.WithContext(running)
 	c.stopServers = func() error {

@@ -52,7 +52,7 @@ func (c *ControlPlane) fetchSnapshot(ctx context.Context) (data []byte, err erro
 
 // Restore restarts the servers from a snapshot. As on Talos, resource versions go back too. Stop the controllers first.
 func (c *ControlPlane) Restore(ctx context.Context, id int) error {
-	if err := errors.Join(c.stopServers(), os.RemoveAll(c.path("data"))); err != nil {
+	if err := errors.Join(c.Stop(), os.RemoveAll(c.path("data"))); err != nil {
 		return err
 	}
 	etcdutl := filepath.Join(c.options.Programs, "etcdutl")
@@ -60,5 +60,5 @@ func (c *ControlPlane) Restore(ctx context.Context, id int) error {
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("restore an etcd snapshot: %w\n%s", err, out)
 	}
-	return c.startServers(ctx)
+	return c.Restart(ctx)
 }
