@@ -48,7 +48,8 @@ soak: ## the lifecycle test with new seeds: FOR=30m, DB=sqlite or postgres, KUBE
 trial: ## the real serve on a simulated Hetzner whose clusters run real Kubernetes, to try by hand
 	bash scripts/clients.sh
 	bash scripts/kubernetes.sh
-	$(GO) test -v -vet=off -timeout 0 -run '^TestTrial$$' ./cmd/talos-manager -trial.manual
+	$(GO) test -c -vet=off -ldflags '-s -w' -o bin/trial ./cmd/talos-manager
+	cd cmd/talos-manager && exec ../../bin/trial -test.v -test.run '^TestTrial$$' -trial.manual
 
 e2e: ## against the real cluster that TALOS_E2E_CONFIG names, a talosconfig: it reboots nodes
 	bash scripts/e2e.sh

@@ -3,7 +3,7 @@ package main
 import (
 	"flag"
 	"fmt"
-	"io"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -31,7 +31,6 @@ var trialCommands = []string{
 	callExampleApp,
 	"talos-manager cluster reboot prod --yes --wait",
 	callExampleApp,
-	"kubectl top nodes",
 	"talos-manager down prod --delete-volumes --yes",
 }
 
@@ -48,7 +47,12 @@ func TestTrial(t *testing.T) {
 	}
 	l := newRealKubernetesLab(t, realLifecyclePace)
 	envFile := startTrial(t, l)
-	for _, command := range trialCommands {
+	checks := []string{
+		`curl -fsS "$TRIAL_URL/kill?for=0s" && talos-manager status`,
+		`curl -fsS "$TRIAL_URL/cut-off/hetzner?for=0s"`,
+		"until kubectl top nodes; do sleep 1; done",
+	}
+	for _, command := range slices.Insert(slices.Clone(trialCommands), len(trialCommands)-1, checks...) {
 		cmd := exec.CommandContext(t.Context(), "timeout", fmt.Sprint(testTimeout.Seconds()),
 			"bash", "-ec", `. "$0"; `+command, envFile)
 		out, err := cmd.CombinedOutput()
@@ -79,16 +83,17 @@ The trial runs until you press Ctrl-C. In another shell:
   . %s
   %s
 
-To cut the manager off from talos, kubernetes or hetzner:
+To cut the manager off from talos, kubernetes or hetzner, or to kill and restart it:
 
-  curl -X POST "$TRIAL_URL/cut-off/kubernetes?for=30s"
+  curl "$TRIAL_URL/cut-off/kubernetes?for=30s"
+  curl "$TRIAL_URL/kill?for=5s"
 
 `, startTrial(t, newRealKubernetesLab(t, demoPace)), strings.Join(trialCommands, "\n  "))
 	<-ctx.Done()
 }
 
 // startTrial starts serve, and returns a file that sets up a shell for it. The file keeps the user's own configs out of
-// reach, and has the variables of serve, so that the user can kill it and start it again.
+// reach, and has the variables of serve, for commands such as backup restore.
 func startTrial(t *testing.T, l *lab) (envFile string) {
 	manager, home := newSimulatedManager(t, l, "SEAL_KEY="+sealKey, "LOOK_EVERY=2s"), t.TempDir()
 	manager.start()
@@ -96,8 +101,8 @@ func startTrial(t *testing.T, l *lab) (envFile string) {
 	if _, err := manager.client.AddAccount(t.Context(), account); err != nil {
 		t.Fatal(err)
 	}
-	faults := httptest.NewServer(l.faultHandler())
-	t.Cleanup(faults.Close)
+	faults := httptest.NewServer(faultHandler(l, manager))
+	t.Cleanup(func() { faults.CloseClientConnections(); faults.Close() })
 
 	var script strings.Builder
 	for _, variable := range slices.Concat(manager.env[len(os.Environ()):], []string{
@@ -105,7 +110,7 @@ func startTrial(t *testing.T, l *lab) (envFile string) {
 		"HETZNER_WEBSERVICE_USER=", "HETZNER_WEBSERVICE_PASSWORD=", "XDG_CONFIG_HOME=" + home, "XDG_DATA_HOME=" + home,
 		"KUBECONFIG=" + filepath.Join(home, "kubeconfig"), "TALOSCONFIG=" + filepath.Join(home, "talosconfig"),
 		"KUBECACHEDIR=" + home, "KUBERNETES_VERSION=" + l.real.version, "EXAMPLE_APP=" + exampleApp(t),
-		"TRIAL_URL=" + faults.URL, fmt.Sprint("SERVE_PID=", manager.process.Process.Pid),
+		"TRIAL_URL=" + faults.URL,
 		"PATH=" + binaryDir() + ":" + tier.Path("bin/clients") + ":" + os.Getenv("PATH"),
 	}) {
 		fmt.Fprintf(&script, "export '%s'\n", strings.ReplaceAll(variable, "'", `'\''`))
@@ -117,18 +122,22 @@ func startTrial(t *testing.T, l *lab) (envFile string) {
 	return envFile
 }
 
-func (l *lab) faultHandler() http.Handler {
-	routes := http.NewServeMux()
-	routes.HandleFunc("POST /cut-off/{api}", func(w http.ResponseWriter, r *http.Request) {
-		api := remoteAPI(r.PathValue("api"))
+// faultHandler injects a fault for a time. It responds when that is over, and ends it early if its client leaves.
+func faultHandler(l *lab, manager *managerProcess) http.Handler {
+	faults := map[string]func() (end func()){
+		"/kill": func() func() { manager.kill(); return manager.start },
+	}
+	for _, api := range remoteAPIs {
+		faults["/cut-off/"+string(api)] = func() func() { return l.cutOff(api) }
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		length, err := time.ParseDuration(r.FormValue("for"))
-		if err != nil || !slices.Contains(remoteAPIs, api) {
-			http.Error(w, fmt.Sprintf("want /cut-off/API?for=DURATION, with one of %v", remoteAPIs), http.StatusBadRequest)
+		if err != nil || faults[r.URL.Path] == nil {
+			paths := slices.Sorted(maps.Keys(faults))
+			http.Error(w, fmt.Sprintf("want PATH?for=DURATION, with one of %v", paths), http.StatusBadRequest)
 			return
 		}
-		defer l.cutOff(api)()
-		wait.Sleep(r.Context(), length)    // Ctrl-C in curl reconnects too
-		io.WriteString(w, "reconnected\n") //nolint:errcheck // curl may be gone
+		defer faults[r.URL.Path]()()
+		wait.Sleep(r.Context(), length)
 	})
-	return routes
 }
