@@ -3,6 +3,7 @@ package hetzner
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/hetznercloud/hcloud-go/v2/hcloud/schema"
@@ -20,6 +21,7 @@ type volume struct {
 	location schema.Location
 	gb       int
 	server   *cloudServer // nil if it is detached
+	target   *cloudServer // of an attachment that has not finished
 }
 
 func (v *volume) view([]*cloudServer) any {
@@ -75,7 +77,8 @@ func (cl *Cloud) serverForVolume(c *cloudCall, id int64) (*cloudServer, response
 		if server.Number != id {
 			continue
 		}
-		if attached, _ := c.attachedTo(server); len(attached) >= maxVolumesPerServer {
+		isElsewhere := func(v *volume) bool { return v.server != server && v.target != server }
+		if len(slices.DeleteFunc(c.project.volumes(), isElsewhere)) >= maxVolumesPerServer {
 			return nil, limitExceeded("volumes per server")
 		}
 		return server, response{}
@@ -109,7 +112,9 @@ func (cl *Cloud) detachVolume(c *cloudCall, res resource) response {
 func (cl *Cloud) moveVolume(c *cloudCall, command string, v *volume, to *cloudServer) response {
 	var a *action
 	targets := []schema.ActionResourceReference{{ID: v.ID, Type: "volume"}}
+	v.target = to
 	a = cl.startAction(c, command, time.Second, targets, func() {}, func() {
+		v.target = nil
 		if a.errorCode == "" {
 			v.server = to
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/hetznercloud/hcloud-go/v2/hcloud/schema"
 	corev1 "k8s.io/api/core/v1"
 	storagev1 "k8s.io/api/storage/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
@@ -21,6 +22,15 @@ const (
 	attacherFinalizer       = "external-attacher/csi-hetzner-cloud"
 )
 
+// maxVolumesPerNode is Hetzner's limit, which the driver reports to the scheduler.
+const maxVolumesPerNode = 16
+
+// csiNodes exists only in a real API.
+var csiNodes = &resource{
+	version: storagev1.SchemeGroupVersion, plural: "csinodes", kind: "CSINode",
+	newObject: func() object { return &storagev1.CSINode{} },
+}
+
 // syncCSISidecars is syncCloudVolumes for real controllers, which decide where a volume is created and attached.
 func (c *cluster) syncCSISidecars() {
 	client := c.findCloudClient(csiImage)
@@ -28,6 +38,9 @@ func (c *cluster) syncCSISidecars() {
 		return
 	}
 	servers := c.registerCSINodes()
+	for node, m := range servers {
+		c.createCSINode(node, m)
+	}
 	for _, claim := range listTyped[*corev1.PersistentVolumeClaim](c, claims, "") {
 		m := servers[claim.Annotations[annotationSelectedNode]]
 		hasVolume := claim.Spec.VolumeName != "" || c.getStored(volumes, "", volumeNameFor(claim)) != nil
@@ -52,6 +65,22 @@ func (c *cluster) syncCSISidecars() {
 			c.syncCloudVolume(client, v, 0)
 		}
 	}
+}
+
+// createCSINode does what a kubelet does when the driver registers.
+func (c *cluster) createCSINode(node string, m *world.Machine) {
+	n, exists := getTyped[*corev1.Node](c, nodes, "", node)
+	if !exists || c.getStored(csiNodes, "", node) != nil {
+		return
+	}
+	owner := metav1.OwnerReference{APIVersion: "v1", Kind: nodes.kind, Name: node, UID: n.UID}
+	_, _ = c.create(csiNodes, &storagev1.CSINode{ // the next tick tries again
+		ObjectMeta: metav1.ObjectMeta{Name: node, OwnerReferences: []metav1.OwnerReference{owner}},
+		Spec: storagev1.CSINodeSpec{Drivers: []storagev1.CSINodeDriver{{
+			Name: csiDriverName, NodeID: strconv.FormatInt(m.Number, 10), TopologyKeys: []string{labelCSILocation},
+			Allocatable: &storagev1.VolumeNodeResources{Count: new(int32(maxVolumesPerNode))},
+		}}},
+	})
 }
 
 // attachedServer returns the ID of the server that has a volume, or 0 if it is detached or deleted.

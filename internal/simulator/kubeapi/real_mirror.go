@@ -18,7 +18,7 @@ import (
 // mirroredResources are those that kubelets, the cloud controller and the CSI driver read.
 var mirroredResources = []*resource{
 	nodes, leases, csrs, pods, daemonsets, services, configmaps, secrets, apiServices,
-	volumes, claims, attachments, storageClasses,
+	volumes, claims, attachments, storageClasses, csiNodes,
 }
 
 // mirror keeps a store equal to a real API. Only its watches change the store, so objects never go back in time.

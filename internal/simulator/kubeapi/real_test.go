@@ -230,6 +230,10 @@ func (l *lab) testDeletedVolume(cloud *hetzner.Cloud) {
 		})
 	}
 	awaitPhase(corev1.PodRunning)
+	node, err := admin.StorageV1().CSINodes().Get(l.Context(), "w-1", metav1.GetOptions{})
+	if err != nil || *node.Spec.Drivers[0].Allocatable.Count != 16 {
+		l.Errorf("the scheduler does not know the limit of volumes: %v, %v", node, err)
+	}
 
 	path := fmt.Sprint("/volumes/", cloud.Volumes(cloudToken)[0].ID)
 	cloud.Submit(cloudToken, "POST", path+"/actions/detach", nil)
