@@ -9,6 +9,7 @@ import (
 	"slices"
 	"testing"
 
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
@@ -18,6 +19,7 @@ import (
 var applicationActions = []action[*applications]{
 	{"reboot the cluster", 3, always, (*applications).rebootCluster},
 	{"reboot at the limit of a PDB", 2, always, (*applications).rebootAtBudgetLimit},
+	{"reboot under a pod that tolerates the cordon", 1, always, (*applications).rebootUnderTolerantPod},
 	{"upgrade Talos", 3, (*applications).hasOldTalos, func(a *applications) { a.maintain(a.upgradeTalos) }},
 	{"roll the pool", 3, always, func(a *applications) { a.maintain(a.rollPool) }},
 	{"roll a pool with a local volume", 1, always, (*applications).rollWithLocalVolume},
@@ -45,6 +47,7 @@ func runApplicationsScenario(t *testing.T) {
 	a := newApplications(newRealLifecycle(t, 0, "go test ./cmd/talos-manager -run TestLifecycle/applications"))
 	a.step("reboot the cluster", a.rebootCluster)
 	a.step("reboot at the limit of a PDB", a.rebootAtBudgetLimit)
+	a.step("reboot under a pod that tolerates the cordon", a.rebootUnderTolerantPod)
 	a.step("upgrade Talos", func() { a.maintain(a.upgradeTalos) })
 	a.step("roll a pool with a local volume", a.rollWithLocalVolume)
 	a.step("scale down beside a local volume", a.scaleDownBesideLocalVolume)
@@ -108,10 +111,32 @@ func (a *applications) rebootAtBudgetLimit() {
 	a.attempt("server", "reboot", a.podsWhere("app=queue", isHealthy)[0].Spec.NodeName, "--yes", "--wait")
 }
 
+// rebootUnderTolerantPod reboots a node to which the scheduler returns each successor of an evicted pod.
+func (a *applications) rebootUnderTolerantPod() {
+	const maxPods = 3
+	node := a.pickPoolMember().Name
+	defer a.run(extraApp{name: "tolerant", podSpec: `tolerations: [{operator: Exists}]
+      affinity: {nodeAffinity: {preferredDuringSchedulingIgnoredDuringExecution: [{weight: 100, preference:
+        {matchExpressions: [{key: kubernetes.io/hostname, operator: In, values: [` + node + `]}]}}]}}`})()
+
+	a.cli("server", "reboot", node, "--yes")
+	seen := map[string]bool{}
+	a.await(func() error {
+		for _, p := range a.podsWhere("app=tolerant", func(p corev1.Pod) bool { return p.Spec.NodeName == node }) {
+			seen[p.Name] = true
+		}
+		if len(seen) > maxPods {
+			a.report(maintenanceFinishes, "tolerant", "it has had %d pods on %s", len(seen), node)
+			a.cancelOperations()
+		}
+		return a.activeWork()
+	})
+}
+
 // extraApp is a Deployment of one pod with a claim, all of one name.
 type extraApp struct {
 	name      string
-	claimSpec string // a line of YAML
+	claimSpec string // YAML
 	podSpec   string // likewise
 }
 

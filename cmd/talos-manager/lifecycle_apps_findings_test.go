@@ -32,6 +32,8 @@ var expectedFailures = map[violation]string{
 	{budgetsHold, "queue"}: "reboot at the limit of a PDB",
 	// The manager asks about a PDB before it cordons, so the operator never switches over.
 	{maintenanceFinishes, "database-primary"}: "reboot the cluster",
+	// A drain evicts a pod that tolerates the cordon again and again.
+	{maintenanceFinishes, "tolerant"}: "reboot under a pod that tolerates the cordon",
 	// Without an answer from Kubernetes, a scale-down assumes that no node has a local volume.
 	{volumesSurvive, "unseen"}: "scale down while cut off",
 	// --yes deletes the last node in a Cloud volume's location.
