@@ -68,6 +68,10 @@ type Options struct {
 	OnEnd         func(op fleet.Operation) // called for each operation that ends on this replica, with its steps
 	OnAsk         func(op fleet.Operation) // called for each operation that begins to ask on this replica
 
+	// StepScale, if above 1, multiplies the timeouts of all steps and clean-ups, for calls that may take longer than
+	// usual. The lease is then renewed while they run, so a takeover after a crash takes no longer.
+	StepScale float64
+
 	// MinTimeout is the lower limit of the timeouts of waits. A simulator's fast clock shortens them, but not the CPU time
 	// and the network calls that they also cover.
 	MinTimeout time.Duration

@@ -16,8 +16,8 @@ const MaxStepTimeout = 30 * time.Minute
 var errLeaseLost = errors.New("the operation's lease could not be renewed in time")
 
 // callWithRenewal runs a long step and renews the lease while it works. As for any step, its context ends before the lease does.
-func (r *Run) callWithRenewal(ctx context.Context, s Step) error {
-	limit := min(s.Timeout, MaxStepTimeout)
+func (r *Run) callWithRenewal(ctx context.Context, name string, timeout time.Duration, do StepFunc) error {
+	limit := min(timeout, MaxStepTimeout)
 	timed, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	stepCtx, stop := context.WithCancelCause(timed)
@@ -26,7 +26,7 @@ func (r *Run) callWithRenewal(ctx context.Context, s Step) error {
 	finished := make(chan struct{})
 	var renewing sync.WaitGroup
 	renewing.Go(func() { r.renewLease(stepCtx, stop, finished) })
-	err := r.recoverPanic(s.Name, func() error { return r.stepFunc(s)(stepCtx, r) })
+	err := r.recoverPanic(name, func() error { return do(stepCtx, r) })
 	close(finished)
 	renewing.Wait()
 

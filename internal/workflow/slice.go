@@ -1,6 +1,7 @@
 package workflow
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -115,13 +116,7 @@ func (r *Run) advance(ctx context.Context, began time.Time) nextCheck {
 		return nextCheck{}
 	}
 	for {
-		var err error
-		if steps[i].Timeout > 0 {
-			err = r.callWithRenewal(ctx, steps[i])
-		} else {
-			err = r.callWithTimeout(ctx, steps[i].Name, r.stepFunc(steps[i]))
-		}
-		if err != nil {
+		if err := r.call(ctx, steps[i].Name, steps[i].Timeout, r.stepFunc(steps[i])); err != nil {
 			return r.handleStepError(ctx, err)
 		}
 		keepRunning := time.Since(began) < r.engine.opts.SliceBudget && !r.engine.isStopping() && ctx.Err() == nil
@@ -226,6 +221,17 @@ func newStepsChange(recorded []fleet.OperationStep, steps []Step) (c Change) {
 		c.StepOrder = order
 	}
 	return c
+}
+
+// call runs a step or clean-up within its timeout; 0 means Options.StepTimeout.
+func (r *Run) call(ctx context.Context, name string, timeout time.Duration, do StepFunc) error {
+	if o := r.engine.opts; o.StepScale > 1 {
+		timeout = time.Duration(float64(cmp.Or(timeout, o.StepTimeout)) * o.StepScale)
+	}
+	if timeout > 0 {
+		return r.callWithRenewal(ctx, name, timeout, do)
+	}
+	return r.callWithTimeout(ctx, name, do)
 }
 
 // callWithTimeout runs a step or clean-up with a context that ends before the lease does.

@@ -126,7 +126,7 @@ func (r *Run) runCleanup(ctx context.Context) nextCheck {
 	state := r.stepState
 	var err error
 	if hook := r.engine.kinds[r.op.Kind].cleanupHook(state.FinalState); hook != nil {
-		err = r.callWithTimeout(ctx, waitingForCleanup, hook)
+		err = r.call(ctx, waitingForCleanup, 0, hook)
 	}
 
 	if err != nil {
