@@ -231,7 +231,7 @@ func (n *node) downloadConfig(ctx context.Context, rawURL string) ([]byte, error
 }
 
 func (n *node) fetchConfigOnce(ctx context.Context, client *http.Client, rawURL string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, n.world.RealDuration(downloadAttemptTimeout))
+	ctx, cancel := context.WithTimeout(ctx, n.world.RealTimeout(downloadAttemptTimeout))
 	defer cancel()
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, rawURL, nil)
 	if err != nil {

@@ -159,6 +159,7 @@ func (a *apiEndpoint) setServer(server *apid.Server) {
 func (a *apiEndpoint) newServer(mode serveMode) (*apid.Server, error) {
 	n := a.node
 	o := apid.Options{Register: a.registerServices, IsLocal: n.isOwnAddress, Dial: n.dial, RealDuration: n.world.RealDuration}
+	o.ConnectTimeout = n.world.RealTimeout(apid.ConnectTimeout)
 	o.Delay = func() time.Duration { return n.machine.CurrentFaults().TalosDelay }
 	if mode == modeCluster {
 		o.Certificate, o.ClientCAs, o.RemoteTLS, o.CanForward = a.serverCertFunc(), n.machineCAs, n.proxyClientTLS, n.isControlPlane()

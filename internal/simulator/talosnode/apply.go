@@ -148,7 +148,7 @@ func (n *node) applyTryConfig(cfg config.Provider, timeout time.Duration) {
 	before := n.config()
 	n.cancelTryRevert()
 	n.mu.Lock()
-	n.tryRevert = time.AfterFunc(n.world.RealDuration(timeout), func() {
+	n.tryRevert = time.AfterFunc(n.world.RealTimeout(timeout), func() {
 		if n.ctx.Err() == nil {
 			n.setConfig(before)
 		}

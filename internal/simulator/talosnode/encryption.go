@@ -297,7 +297,7 @@ func (n *node) callKMS(ctx context.Context, endpoint string, data []byte, call k
 		return nil, fmt.Errorf("error dialing KMS endpoint %q: %w", endpoint, err)
 	}
 	defer conn.Close()
-	ctx, cancel := context.WithTimeout(ctx, max(n.world.RealDuration(kmsTimeout), time.Second)) // a handshake is no faster in a fast world
+	ctx, cancel := context.WithTimeout(ctx, max(n.world.RealTimeout(kmsTimeout), time.Second)) // a handshake is no faster in a fast world
 	defer cancel()
 	resp, err := call(kms.NewKMSServiceClient(conn), ctx, &kms.Request{NodeUuid: n.uuid(), Data: data})
 	if err != nil {

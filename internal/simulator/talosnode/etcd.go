@@ -208,7 +208,7 @@ func (s *etcdService) run(ctx context.Context) {
 // promote makes the learner a voter once it has caught up, 7 to 34 s after it was added, if there is a leader. Talos tries for 10 minutes.
 func (s *etcdService) promote(ctx context.Context, e *etcdCluster, m *etcdMember) {
 	n := s.node
-	ctx, cancel := context.WithTimeout(ctx, n.world.RealDuration(promoteTimeout))
+	ctx, cancel := context.WithTimeout(ctx, n.world.RealTimeout(promoteTimeout))
 	defer cancel()
 	wait := learnerTime + time.Duration(rand.N(int64(12*time.Second)))
 	for n.sleep(ctx, wait) {

@@ -36,6 +36,8 @@ func (ms *machineServer) waitForAnyEtcd(ctx context.Context, method string) (*et
 	if !ms.node.isControlPlane() {
 		return nil, controlPlaneOnlyError(method)
 	}
+	ctx, cancel := ms.node.world.HangContext(ctx)
+	defer cancel()
 	for {
 		if e := ms.node.env.Clusters.anyRunningEtcd(ms.node); e != nil {
 			return e, nil
@@ -51,6 +53,8 @@ func (ms *machineServer) waitForOwnEtcd(ctx context.Context, method string) (*et
 	if !ms.node.isControlPlane() {
 		return nil, nil, controlPlaneOnlyError(method)
 	}
+	ctx, cancel := ms.node.world.HangContext(ctx)
+	defer cancel()
 	for {
 		if e, m := ms.node.etcd.runningMembership(); e != nil {
 			return e, m, nil
@@ -237,6 +241,8 @@ func (ms *machineServer) EtcdForfeitLeadership(ctx context.Context, _ *machine.E
 		}
 	})
 	if hangs {
+		ctx, cancel := ms.node.world.HangContext(ctx)
+		defer cancel()
 		<-ctx.Done()
 		return nil, status.FromContextError(ctx.Err()).Err()
 	}

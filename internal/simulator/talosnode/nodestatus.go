@@ -128,7 +128,7 @@ func (k *kubeRuntime) fetchNodeStatus(ctx context.Context, client *http.Client) 
 		return nil, errAPIUnavailable
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, max(n.world.RealDuration(10*time.Second), time.Second))
+	ctx, cancel := context.WithTimeout(ctx, max(n.world.RealTimeout(10*time.Second), time.Second))
 	defer cancel()
 	nodeURL := "https://" + net.JoinHostPort(server.primaryAddress().String(), "6443") + "/api/v1/nodes/" + k.nodeName()
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, nodeURL, nil)

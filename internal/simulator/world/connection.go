@@ -30,7 +30,7 @@ func (n *Network) connect(ctx context.Context, own netip.AddrPort, addr string, 
 	l, up := n.listeners[addr], n.isUp(addr)
 	n.mu.Unlock()
 	if l == nil && !up || !passes(f) {
-		return nil, awaitTimeout(ctx, addr)
+		return nil, n.drop(ctx, addr)
 	}
 	err := error(syscall.ECONNREFUSED)
 	if l == nil {
@@ -39,7 +39,7 @@ func (n *Network) connect(ctx context.Context, own netip.AddrPort, addr string, 
 
 	clientEnd, serverEnd := newPipe(net.TCPAddrFromAddrPort(own), tcpAddr(addr))
 	serverEnd.remote = net.TCPAddrFromAddrPort(f.From)
-	forget := n.track(&connection{f, passes, clientEnd.setStalled}, via...)
+	forget := n.track(&connection{f, passes, n.stallFunc(clientEnd)}, via...)
 	clientEnd.onClose, serverEnd.onClose = forget, forget
 	select {
 	case l.conns <- serverEnd:

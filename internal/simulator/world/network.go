@@ -11,9 +11,10 @@ import (
 
 // Network connects everything in the world without sockets. Addresses look like "203.0.113.10:22" for machines and
 // "robot.sim:80" for services. A dial to a closed port is refused if the machine is up; otherwise it blocks until the dialer's
-// context ends.
+// context ends, unless Options.WallClock is set.
 type Network struct {
 	expose, unprivileged bool
+	wallClock            bool // see Options
 
 	defaultClient atomic.Pointer[Client]
 	dials         atomic.Uint32

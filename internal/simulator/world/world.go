@@ -27,6 +27,10 @@ type Options struct {
 	Expose bool
 	// Unprivileged maps port 22 to 2222 on exposed sockets.
 	Unprivileged bool
+	// WallClock is for a world outside testing/synctest, whose clients have generous timeouts because the machine may be
+	// busy. Nothing uses those up: the network answers "no route to host" or closes the connection where it would drop
+	// packets. Speed shortens the nodes' own timeouts only to MinTimeout.
+	WallClock bool
 }
 
 // World is a simulated data centre.
@@ -65,6 +69,7 @@ func New(o Options) *World {
 	ctx, cancel := context.WithCancel(context.Background())
 	w := &World{Log: o.Logger, speed: o.Speed, chunkPool: newChunkPool(), ctx: ctx, cancel: cancel, rand: rand.New(rand.NewPCG(o.Seed, 1))}
 	w.Net = newNetwork(o.Expose, o.Unprivileged)
+	w.Net.wallClock = o.WallClock
 	return w
 }
 

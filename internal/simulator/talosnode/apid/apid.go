@@ -59,6 +59,8 @@ type Options struct {
 	// RealDuration converts a real node's backoff (1 to 15 s between attempts to reach a node that is down) to wall-clock time.
 	// If nil, durations are unchanged.
 	RealDuration func(time.Duration) time.Duration
+	// ConnectTimeout is the constant of that name in wall-clock time; 0 converts it with RealDuration.
+	ConnectTimeout time.Duration
 }
 
 func (o Options) toRealDuration(d time.Duration) time.Duration {

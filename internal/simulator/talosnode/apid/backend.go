@@ -1,6 +1,7 @@
 package apid
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -99,6 +100,9 @@ func (s *Server) newLocalBackend(target string) *backend {
 	}}
 }
 
+// ConnectTimeout is how long a real node tries to connect to another.
+const ConnectTimeout = 20 * time.Second
+
 // newRemoteBackend returns a backend for another node. After an outage, that node stays unreachable through this one for gRPC's
 // backoff, which Talos limits to 15 s.
 func (s *Server) newRemoteBackend(target string) *backend {
@@ -110,7 +114,7 @@ func (s *Server) newRemoteBackend(target string) *backend {
 		retry := backoff.DefaultConfig
 		retry.BaseDelay, retry.MaxDelay = s.options.toRealDuration(retry.BaseDelay), s.options.toRealDuration(15*time.Second)
 		// A TLS handshake is no faster in a fast world.
-		connectTimeout := max(s.options.toRealDuration(20*time.Second), 2*time.Second)
+		connectTimeout := max(cmp.Or(s.options.ConnectTimeout, s.options.toRealDuration(ConnectTimeout)), 2*time.Second)
 		return grpc.NewClient("passthrough:///"+net.JoinHostPort(target, Port),
 			grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
 				return s.options.Dial(ctx, "tcp", addr)
