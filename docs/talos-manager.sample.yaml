@@ -219,6 +219,10 @@
 # Environment: LOOK_EVERY.
 #look-every: 30s
 
+# How long a node may take to answer a query, from 3s to 30s; the other timeouts of calls to nodes grow in proportion.
+# Environment: NODE_TIMEOUT.
+#node-timeout: 3s
+
 # How often to sample node usage, from 5s to 5m; 0 disables usage and pod lists.
 # Environment: SAMPLE_EVERY.
 #sample-every: 1m

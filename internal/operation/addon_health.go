@@ -3,15 +3,13 @@ package operation
 import (
 	"context"
 	"slices"
-	"time"
 
 	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/addon"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/remote/kube"
 )
-
-const addonCheckTimeout = 10 * time.Second
 
 // AddonStatus is the live state of an installed add-on.
 type AddonStatus struct {
@@ -47,7 +45,7 @@ func (r *Runner) InspectAddons(
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, addonCheckTimeout)
+	ctx, cancel := r.Prober.WithTimeout(ctx, probe.Series)
 	defer cancel()
 	k, err := r.Kubernetes(ctx, cluster.ID)
 	if err != nil {

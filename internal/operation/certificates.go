@@ -34,7 +34,7 @@ func (r *Runner) servedCertificateExpiry(ctx context.Context, s fleet.Server, po
 	if since, closed := r.closedPorts.since.Load(addr); closed && r.Now().Sub(since.(time.Time)) < closedPortTTL {
 		return until, false
 	}
-	err := talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
+	err := r.Prober.Query(ctx, func(ctx context.Context) (err error) {
 		until, err = talos.CertificateExpiry(ctx, s.Address(), port, r.Dial)
 		return err
 	})

@@ -7,6 +7,7 @@ import (
 	"syscall"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 )
 
@@ -17,7 +18,7 @@ func (r *Runner) DetectUnadoptedNode(ctx context.Context, s fleet.Server) (answe
 	if s.State != fleet.Known || !s.Assignment.Assigned() || s.Address() == "" {
 		return true, nil
 	}
-	probe := r.ProbeTalos(ctx, s)
+	probe := r.Prober.Talos(ctx, s)
 	if probe.Err != nil && !r.WaitsForConfig(ctx, s, probe) {
 		return errors.Is(probe.Err, syscall.ECONNREFUSED), nil // another OS runs, or Talos is restarting its API
 	}
@@ -55,8 +56,8 @@ func (r *Runner) DetectUnadoptedNode(ctx context.Context, s fleet.Server) (answe
 
 // WaitsForConfig reports whether a server is up without Talos' API, and has asked the manager for a machine config. A wiped node
 // with talos.config=URL behaves so. Either fact alone proves nothing: a pod can send the request, and a booting node opens its API late.
-func (r *Runner) WaitsForConfig(ctx context.Context, s fleet.Server, probe TalosProbe) bool {
-	if !errors.Is(probe.Err, syscall.ECONNREFUSED) {
+func (r *Runner) WaitsForConfig(ctx context.Context, s fleet.Server, handshake probe.Handshake) bool {
+	if !errors.Is(handshake.Err, syscall.ECONNREFUSED) {
 		return false
 	}
 	at, err := r.Store.UnansweredConfigRequest(ctx, s, r.Now())
@@ -89,26 +90,22 @@ func (r *Runner) IdentifyNode(ctx context.Context, cluster *fleet.Cluster, s fle
 		return n, err
 	}
 	defer node.Close()
-	version, err := node.ProbeVersion(ctx)
-	if err != nil {
-		return n, err
-	}
-
-	ctx, cancel := context.WithTimeout(ctx, talos.FetchTimeout)
-	defer cancel()
-	if n.Identity, err = node.Identity(ctx); err != nil {
-		return n, err
-	}
-	if n.KubernetesName, err = node.KubernetesNodeName(ctx); err != nil {
-		return n, err
-	}
-	services, err := node.Services(ctx)
-	if err != nil {
-		return n, err
-	}
-	n.Talos, n.Role = version.Tag, fleet.Worker
-	if slices.ContainsFunc(services, func(s talos.Service) bool { return s.ID == "etcd" }) {
-		n.Role = fleet.ControlPlane
-	}
-	return n, nil
+	err = r.Prober.Series(ctx, node, func(ctx context.Context, version talos.Version) (err error) {
+		if n.Identity, err = node.Identity(ctx); err != nil {
+			return err
+		}
+		if n.KubernetesName, err = node.KubernetesNodeName(ctx); err != nil {
+			return err
+		}
+		services, err := node.Services(ctx)
+		if err != nil {
+			return err
+		}
+		n.Talos, n.Role = version.Tag, fleet.Worker
+		if slices.ContainsFunc(services, func(s talos.Service) bool { return s.ID == "etcd" }) {
+			n.Role = fleet.ControlPlane
+		}
+		return nil
+	})
+	return n, err
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/base/panics"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/remote/kube"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -94,7 +95,7 @@ func (r *Runner) Kubernetes(ctx context.Context, clusterID string) (*kube.Cluste
 			fallbacks = append(fallbacks, net.JoinHostPort(s.Address(), APIPort))
 		}
 	}
-	return kube.Open(config, r.ClientDialer(), fallbacks...)
+	return kube.OpenWithTimeout(config, r.ClientDialer(), r.Prober.Timeout(probe.Series), fallbacks...)
 }
 
 func (r *Runner) cachedKubeconfig(ctx context.Context, cluster fleet.Cluster) ([]byte, error) {
@@ -120,7 +121,7 @@ func (r *Runner) KubernetesAt(ctx context.Context, cluster fleet.Cluster, url st
 	if config, err = kube.WithServer(config, url); err != nil {
 		return nil, err
 	}
-	return kube.Open(config, r.ClientDialer())
+	return kube.OpenWithTimeout(config, r.ClientDialer(), r.Prober.Timeout(probe.Series))
 }
 
 // KubernetesVersionAt queries the version of the cluster's API server at url, without falling back to other addresses.
@@ -130,7 +131,7 @@ func (r *Runner) KubernetesVersionAt(ctx context.Context, cluster fleet.Cluster,
 		return "", err
 	}
 	defer k.Close()
-	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
+	err = r.Prober.Query(ctx, func(ctx context.Context) error {
 		version, err = k.Version(ctx)
 		return err
 	})

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/remote/kube"
 )
 
@@ -12,7 +13,7 @@ const (
 	// rolesInterval is how long a role or binding can be missing, for example after etcd was restored.
 	rolesInterval = 10 * time.Minute
 	// firstRolesTimeout is how long a cluster whose API is down can delay one certificate.
-	firstRolesTimeout = 5 * time.Second
+	firstRolesTimeout = probe.Limit(5 * time.Second)
 )
 
 // KeepRoles applies the roles and bindings that give people their rights in Kubernetes, unless it has done so recently.
@@ -37,7 +38,7 @@ func (r *Runner) PrepareRoles(ctx context.Context, cluster fleet.Cluster) {
 		return
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, firstRolesTimeout)
+	ctx, cancel := r.Prober.WithTimeout(ctx, firstRolesTimeout)
 	defer cancel()
 	k, err := r.Kubernetes(ctx, cluster.ID)
 	if err == nil {

@@ -110,7 +110,7 @@ func (r *Runner) LostServers(ctx context.Context, cluster fleet.Cluster) ([]Lost
 // answersAsClusterNode reports whether the server runs Talos with the cluster's certificates. Its address may now belong to its
 // successor, so a machine with another UUID does not count.
 func (r *Runner) answersAsClusterNode(ctx context.Context, cluster fleet.Cluster, s fleet.Server) bool {
-	if s.Address() == "" || !r.ProbeTalos(ctx, s).Configured {
+	if s.Address() == "" || !r.Prober.Talos(ctx, s).Configured {
 		return false
 	}
 	node, err := r.ConnectWith(ctx, &cluster, s)
@@ -120,7 +120,7 @@ func (r *Runner) answersAsClusterNode(ctx context.Context, cluster fleet.Cluster
 	defer node.Close()
 
 	var identity talos.Identity
-	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
+	err = r.Prober.Query(ctx, func(ctx context.Context) error {
 		if _, err := node.Version(ctx); err != nil {
 			return err
 		}

@@ -4,19 +4,17 @@ import (
 	"cmp"
 	"context"
 	"strings"
-	"time"
 
 	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/remote/kube"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 )
 
 // maxManifestErrorBytes limits Kubernetes' reason, which may quote a whole pod template before it says what is wrong.
 const maxManifestErrorBytes = 400
-
-const manifestsTimeout = 10 * time.Second
 
 // ApplyManifest is like k.ApplyManifest, but redacts the drift and the error: objects other than Secrets hold passwords too.
 func ApplyManifest(ctx context.Context, k *kube.Cluster, manifest map[string]any, opts kube.ApplyOptions) (kube.Drift, error) {
@@ -47,7 +45,7 @@ type ManifestStatus struct {
 // InspectManifests finds the objects that Talos has not created, and gets the reason from a dry run. Talos' own status
 // is not enough: it keeps listing a manifest that fails since it was edited.
 func (r *Runner) InspectManifests(ctx context.Context, cluster fleet.Cluster, s fleet.Server) (status ManifestStatus, err error) {
-	ctx, cancel := context.WithTimeout(ctx, manifestsTimeout)
+	ctx, cancel := r.Prober.WithTimeout(ctx, probe.Series)
 	defer cancel()
 	node, err := r.ConnectWith(ctx, &cluster, s)
 	if err != nil {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
-	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -83,7 +82,7 @@ func (r *Runner) WaitForReady(ctx context.Context, run *workflow.Run, s fleet.Se
 // WaitForReadyQuietly is like WaitForReady but logs nothing. It is for nodes that were Ready before.
 func (r *Runner) WaitForReadyQuietly(ctx context.Context, run *workflow.Run, s fleet.Server, notReadyReason func(context.Context, fleet.Server) (string, error)) error {
 	why := ""
-	err := talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
+	err := r.Prober.Query(ctx, func(ctx context.Context) (err error) {
 		why, err = notReadyReason(ctx, s)
 		return err
 	})
@@ -160,25 +159,4 @@ func (r *Runner) apiServerNotReadyReason(ctx context.Context, s fleet.Server) (s
 		return "", err
 	}
 	return "its API server is not ready yet", nil
-}
-
-// ProbeTimeout is how long a machine may take to answer before it counts as unreachable.
-const ProbeTimeout = 3 * time.Second
-
-// TalosProbe is the result of probing a machine's Talos API port.
-type TalosProbe struct {
-	Fingerprint string // of the server certificate
-	Configured  bool   // it requires the cluster's client certificates
-	Err         error  // non-nil if nothing answers
-}
-
-// ProbeTalos makes a TLS handshake with the machine's Talos port. It sends no request.
-func (r *Runner) ProbeTalos(ctx context.Context, s fleet.Server) TalosProbe {
-	ctx, cancel := context.WithTimeout(ctx, max(r.PacedTimeout(ProbeTimeout), 300*time.Millisecond))
-	defer cancel()
-	fingerprint, configured, err := talos.FetchFingerprint(ctx, s.Address(), r.dialerFor(ctx, s, r.Dial))
-	if configured {
-		err = nil // a configured node is expected to abort the handshake
-	}
-	return TalosProbe{fingerprint, configured, err}
 }

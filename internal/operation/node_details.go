@@ -6,18 +6,16 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-const nodeDetailsTimeout = 10 * time.Second
-
 func (r *Runner) NodeDetails(ctx context.Context, s fleet.Server, parts ...talos.Part) (details client.NodeInside, err error) {
-	ctx, cancel := context.WithTimeout(ctx, nodeDetailsTimeout)
+	ctx, cancel := r.Prober.WithTimeout(ctx, probe.Series)
 	defer cancel()
 	node, err := r.connectIfNode(ctx, s)
 	if err != nil {
@@ -38,7 +36,7 @@ func (r *Runner) connectIfNode(ctx context.Context, s fleet.Server) (*talos.Node
 
 // ControlService starts, stops or restarts a service of a node.
 func (r *Runner) ControlService(ctx context.Context, actor string, s fleet.Server, serviceID, action string) error {
-	ctx, cancel := context.WithTimeout(ctx, nodeDetailsTimeout)
+	ctx, cancel := r.Prober.WithTimeout(ctx, probe.Series)
 	defer cancel()
 	node, err := r.connectIfNode(ctx, s)
 	if err != nil {
@@ -88,7 +86,7 @@ func (r *Runner) ReadNodeFile(ctx context.Context, s fleet.Server, name string) 
 		return nil, fleet.Errorf(fleet.Refused, "%s may contain secrets", name).
 			WithHint("only files under %s can be read. For others, use your own talosconfig: %s", strings.Join(readableDirs, ", "), fleet.ExternalCommand("talosctl -n %s read %s", s.Address(), name))
 	}
-	ctx, cancel := context.WithTimeout(ctx, nodeDetailsTimeout)
+	ctx, cancel := r.Prober.WithTimeout(ctx, probe.Series)
 	defer cancel()
 	node, err := r.connectIfNode(ctx, s)
 	if err != nil {

@@ -43,7 +43,7 @@ func (r *Runner) InspectNode(ctx context.Context, cluster *fleet.Cluster, s flee
 	}
 	defer node.Close()
 
-	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
+	err = r.Prober.Query(ctx, func(ctx context.Context) error {
 		version, err := node.Version(ctx)
 		if err != nil {
 			return err

@@ -1,8 +1,8 @@
 // Package operation holds what all operations on servers share, and their registry. An operation is a list of named steps in a
 // file of its own; package workflow runs it durably and package verb describes it. The operations live in the subpackages
 // cloud, cluster, firewalls, install and node. Package rollout runs an operation on one node after another, and package
-// etcd inspects and changes etcd's membership. Packages adopt, balancer, health and policy use the Runner, but define
-// no operations.
+// etcd inspects and changes etcd's membership. Package probe has the timeouts of calls to nodes.
+// Packages adopt, balancer, health and policy use the Runner, but define no operations.
 //
 // Only operations touch several systems at once. Package manage changes records alone, and package reconcile does the background work.
 //
@@ -27,6 +27,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/manage/patches"
 	"github.com/talos-manager/talos-manager/internal/operation/etcd"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/remote/chart"
 	"github.com/talos-manager/talos-manager/internal/remote/imagefactory"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
@@ -65,7 +66,9 @@ type Env struct {
 	Installers *installer.Builder
 	// Host names the computer that runs this replica.
 	Host string
-	// Pace divides every wait. It is 1 in production and higher for a simulator with a fast clock.
+	// NodeTimeout is the setting from which package probe derives the timeouts of calls to nodes; 0 is its default.
+	NodeTimeout time.Duration
+	// Pace divides every wait, but no timeout of a call. It is 1 in production and higher for a simulator with a fast clock.
 	Pace float64
 	Log  *slog.Logger
 	Now  func() time.Time
@@ -76,6 +79,7 @@ type Runner struct {
 	Env
 	Engine     *workflow.Engine
 	Etcd       *etcd.Client
+	Prober     *probe.Prober
 	Background BackgroundCalls
 	// AlertsDue wakes the loop that sends alerts; see NotifySoon.
 	AlertsDue chan struct{}
@@ -105,10 +109,19 @@ func New(env Env) *Runner {
 	}
 	o := &Runner{Env: env, kubeconfigs: &configCache{entries: map[string]configCacheEntry{}}, talosconfigs: &configCache{entries: map[string]configCacheEntry{}}}
 	o.Background.log, o.AlertsDue = env.Log, make(chan struct{}, 1)
-	o.Etcd = &etcd.Client{Store: env.Store, Connect: o.ConnectWith, Kubernetes: o.Kubernetes, WithApproval: o.WithApproval, Now: env.Now}
+	timeouts := probe.NewTimeouts(env.NodeTimeout)
+	o.Prober = &probe.Prober{
+		Timeouts: timeouts, SSHPort: env.SSHPort,
+		Dial:      func(ctx context.Context, network, addr string) (net.Conn, error) { return o.Dial(ctx, network, addr) },
+		DialerFor: func(ctx context.Context, s fleet.Server) talos.Dialer { return o.dialerFor(ctx, s, o.Dial) },
+	}
+	o.Etcd = &etcd.Client{
+		Store: env.Store, Connect: o.ConnectWith, Kubernetes: o.Kubernetes, WithApproval: o.WithApproval, Now: env.Now,
+		Timeouts: timeouts,
+	}
 	o.Register(o.requestDefinition())
 	if env.Renderer != nil {
-		env.Renderer.Observe = o.Observe
+		env.Renderer.Observe, env.Renderer.ObserveTimeout = o.Observe, timeouts.Timeout(probe.Series)
 	}
 	return o
 }
@@ -207,7 +220,7 @@ func (r *Runner) Connect(ctx context.Context, s fleet.Server) (*talos.Node, erro
 // NodeFunc makes calls to the Talos API of a node.
 type NodeFunc func(context.Context, *talos.Node) error
 
-// WithNode connects to a server as Connect does, calls do within talos.WithProbeTimeout, and closes the connection.
+// WithNode connects to a server as Connect does, calls do within probe.Query, and closes the connection. do only reads.
 func (r *Runner) WithNode(ctx context.Context, s fleet.Server, do NodeFunc) error {
 	cluster, err := r.Store.Cluster(ctx, s.Assignment.ClusterID)
 	if err != nil {
@@ -223,7 +236,17 @@ func (r *Runner) WithClusterNode(ctx context.Context, cluster *fleet.Cluster, s 
 		return err
 	}
 	defer node.Close()
-	return talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return do(ctx, node) })
+	return r.Prober.Query(ctx, func(ctx context.Context) error { return do(ctx, node) })
+}
+
+// ChangeNode is like WithClusterNode for calls that change the node, which get probe.Write.
+func (r *Runner) ChangeNode(ctx context.Context, cluster *fleet.Cluster, s fleet.Server, do NodeFunc) error {
+	node, err := r.ConnectWith(ctx, cluster, s)
+	if err != nil {
+		return err
+	}
+	defer node.Close()
+	return r.Prober.Write(ctx, func(ctx context.Context) error { return do(ctx, node) })
 }
 
 // WithMaintenanceNode is like WithNode for a server in maintenance mode whose certificate has the given fingerprint.
@@ -233,7 +256,7 @@ func (r *Runner) WithMaintenanceNode(ctx context.Context, s fleet.Server, finger
 		return err
 	}
 	defer node.Close()
-	return talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return do(ctx, node) })
+	return r.Prober.Query(ctx, func(ctx context.Context) error { return do(ctx, node) })
 }
 
 // ImageCache serves images to machines from the manager's disk.

@@ -8,12 +8,13 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/remote/kube"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
 // rulePreviewTimeout limits the wait for Kubernetes, because a person waits for the preview.
-const rulePreviewTimeout = 5 * time.Second
+const rulePreviewTimeout = probe.Limit(5 * time.Second)
 
 // PreviewRule returns what saving a new or changed rule would do on the assigned servers that it matches or matched. It compares
 // with the labels and taints that their nodes have now, and changes nothing.
@@ -48,7 +49,7 @@ func (r *Runner) PreviewRule(ctx context.Context, rule fleet.Rule) ([]fleet.Rule
 
 // listKubernetesNodes returns the nodes in the clusters of servers, by cluster ID. A cluster that does not answer has none.
 func (r *Runner) listKubernetesNodes(ctx context.Context, servers []fleet.Server) map[string][]kube.Node {
-	ctx, cancel := context.WithTimeout(ctx, rulePreviewTimeout)
+	ctx, cancel := r.Prober.WithTimeout(ctx, rulePreviewTimeout)
 	defer cancel()
 	var clusters []string
 	for _, s := range servers {

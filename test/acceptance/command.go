@@ -15,7 +15,7 @@ import (
 
 // inherited lists the only variables that commands get. The second row points them at a simulator.
 var inherited = []string{
-	"PATH", "HTTPS_PROXY", "NO_PROXY", "SSL_CERT_FILE",
+	"PATH", "HTTPS_PROXY", "NO_PROXY", "SSL_CERT_FILE", "NODE_TIMEOUT",
 	"HCLOUD_ENDPOINT", "ROBOT_URL", "FACTORY_URL", "CHART_MIRROR", "RESCUE_SSH_PORT", "PACE",
 }
 

@@ -33,7 +33,7 @@ const (
 // or DATABASE_URL are often set for other programs, and must neither open a port nor choose a database.
 var inheritedSettings = []string{
 	"seal-key", "seal-key-file", "seal-key-command", "talos-amd64-image-url", "talos-arm64-image-url",
-	"robot-url", "cloud-url", "factory-url", "chart-mirror", "rescue-ssh-port", "pace",
+	"robot-url", "cloud-url", "factory-url", "chart-mirror", "rescue-ssh-port", "pace", "node-timeout",
 }
 
 // dispensableSettings may be left out at a restart. Accounts stay in the database, and a start without its key fails by itself.

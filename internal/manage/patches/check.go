@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"time"
 
 	"github.com/talos-manager/talos-manager/internal/base/panics"
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -112,12 +111,9 @@ func (t *Trial) introducedRefusal(ctx context.Context, s trialServer, refusals [
 	return nil
 }
 
-// observeTimeout limits the total time that a change waits for nodes to answer.
-const observeTimeout = 10 * time.Second
-
 // refreshObserved queries the nodes for which the change would be rejected.
 func (t *Trial) refreshObserved(ctx context.Context, servers []trialServer) {
-	ctx, cancel := context.WithTimeout(ctx, observeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, t.owner.Renderer.ObserveTimeout)
 	defer cancel()
 	var group panics.ErrGroup
 	group.SetLimit(maxConcurrentQueries)

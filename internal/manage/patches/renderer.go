@@ -33,6 +33,8 @@ type Renderer struct {
 	// Observe queries a node for the facts that configs are checked against, and records them.
 	// It fails until operation.New replaces it.
 	Observe func(ctx context.Context, s fleet.Server) (fleet.Observed, error)
+	// ObserveTimeout limits the calls of Observe for one change together. operation.New sets it.
+	ObserveTimeout time.Duration
 
 	// fingerprintKey is the key for the fingerprints of secrets in plans, which reveal only whether two secrets are equal.
 	fingerprintKey []byte

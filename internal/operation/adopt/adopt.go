@@ -12,7 +12,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation"
-	"github.com/talos-manager/talos-manager/internal/remote/talos"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 )
 
 // Adopter adopts nodes and whole clusters.
@@ -69,7 +69,7 @@ func (ad *Adopter) Adopt(ctx context.Context, actor, ref string) (fleet.Server, 
 		return s, err
 	}
 
-	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return ad.keepForeignRules(ctx, s) })
+	err = ad.keepForeignRules(ctx, s)
 	if err != nil && fleet.KindOf(err) != fleet.NotFound { // a cluster is also adopted while its API is down
 		ad.Log.Warn("the node may lose labels and taints from another manager's rules", "server", s.Name, "error", err)
 	}
@@ -91,17 +91,19 @@ func (ad *Adopter) keepForeignRules(ctx context.Context, s fleet.Server) error {
 	if err != nil {
 		return err
 	}
-	k, err := ad.Kubernetes(ctx, s.Assignment.ClusterID)
+	queryCtx, cancel := ad.Prober.WithTimeout(ctx, probe.Query)
+	defer cancel()
+	k, err := ad.Kubernetes(queryCtx, s.Assignment.ClusterID)
 	if err != nil {
 		return err
 	}
 	defer k.Close()
-	n, err := k.Node(ctx, s.Hostname())
+	n, err := k.Node(queryCtx, s.Hostname())
 	if err != nil {
 		return err
 	}
 	labels, taints := fleet.LabelsAndTaintsFor(&s, n.NonRuleLabels(), rules)
-	return k.DisownExcept(ctx, n.Name, labels, taints)
+	return ad.Prober.Write(ctx, func(ctx context.Context) error { return k.DisownExcept(ctx, n.Name, labels, taints) })
 }
 
 // recordFacts reads the hardware of a server from its node, unless it is known. Variables such as ${mac} need it. Failures are

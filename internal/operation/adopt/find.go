@@ -14,6 +14,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/manage/takeover"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/remote/kube"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 )
@@ -175,19 +176,14 @@ func (f *nodeFinder) queryAddress(ctx context.Context, address string) (info nod
 		return info
 	}
 	defer node.Close()
-	info.err = info.fetch(ctx, node)
+	info.err = f.ad.Prober.Series(ctx, node, func(ctx context.Context, version talos.Version) error {
+		return info.fetch(ctx, node, version)
+	})
 	info.Server.Name, info.facts.At = address, f.ad.Now()
 	return info
 }
 
-func (i *nodeInfo) fetch(ctx context.Context, node *talos.Node) error {
-	version, err := node.ProbeVersion(ctx)
-	if err != nil {
-		return err
-	}
-
-	ctx, cancel := context.WithTimeout(ctx, talos.FetchTimeout)
-	defer cancel()
+func (i *nodeInfo) fetch(ctx context.Context, node *talos.Node, version talos.Version) error {
 	identity, err := node.Identity(ctx)
 	if err != nil {
 		return err
@@ -284,7 +280,7 @@ func (ad *Adopter) FindNodes(ctx context.Context, talosconfig []byte, address st
 		return nil, err
 	}
 	defer node.Close()
-	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
+	err = ad.Prober.Query(ctx, func(ctx context.Context) (err error) {
 		all, err = node.ClusterNodes(ctx)
 		return err
 	})
@@ -293,14 +289,15 @@ func (ad *Adopter) FindNodes(ctx context.Context, talosconfig []byte, address st
 	}
 
 	var config []byte
-	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
+	err = ad.Prober.Query(ctx, func(ctx context.Context) (err error) {
 		config, err = node.Kubeconfig(ctx)
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
-	k, err := kube.Open(config, ad.ClientDialer(), net.JoinHostPort(address, operation.APIPort))
+	fallback := net.JoinHostPort(address, operation.APIPort)
+	k, err := kube.OpenWithTimeout(config, ad.ClientDialer(), ad.Prober.Timeout(probe.Series), fallback)
 	if err != nil {
 		return nil, err
 	}

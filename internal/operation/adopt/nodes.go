@@ -141,7 +141,7 @@ func (ad *Adopter) probeCandidate(ctx context.Context, cluster fleet.Cluster, s 
 		n.Err = checkAdoptable(s)
 		return n
 	}
-	if probe := ad.ProbeTalos(ctx, s); !probe.Configured {
+	if probe := ad.Prober.Talos(ctx, s); !probe.Configured {
 		n.Err = fleet.Errorf(fleet.Unavailable, "no configured Talos node responds at %s", cmp.Or(s.Address(), "server "+s.Name)).
 			WithHint("check that it is in the cluster and that port 50000 is open to the manager, then retry: %s", fleet.Command("server adopt", s.Ref(), "--cluster", cluster.Name))
 		return n

@@ -73,7 +73,7 @@ func (o *Operations) lookAtGroup(ctx context.Context, f *groupFacts) error {
 		if m.isDeleted { // another server may have its address by now
 			m.isSilent = m.isSilent || m.isDown
 		}
-		m.presentsCertificate = m.isOn && o.PresentsCertificate(ctx, m.Server)
+		m.presentsCertificate = m.isOn && o.Prober.Talos(ctx, m.Server).Err == nil
 		if err := o.lookForPeople(ctx, m); err != nil {
 			return err
 		}
@@ -142,7 +142,7 @@ func (o *Operations) lookForPeople(ctx context.Context, m *memberFacts) error {
 		m.isRegistryBlocked = op != nil && op.Cause.Code == fleet.CodeRegistryBlocked
 	case op != nil && op.State != fleet.Succeeded && m.Server.StateSince.Before(op.FinishedAt.Add(o.Paced(aftermath))):
 		m.heldBy = "has an unfinished operation"
-	case m.isOn && o.AnswersSSH(ctx, m.Server):
+	case m.isOn && o.Prober.SSH(ctx, m.Server) == nil:
 		m.heldBy = "runs a rescue system, or another system with SSH"
 	}
 	return err

@@ -174,7 +174,7 @@ func (o *Operations) switchDeadServerOff(ctx context.Context, run *workflow.Run,
 	if power, err := o.powerOf(ctx, s.Server); err != nil || power == fleet.PowerOff {
 		return err
 	}
-	if o.PresentsCertificate(ctx, s.Server) { // the decision may be from before a restart of the manager
+	if o.Prober.Talos(ctx, s.Server).Err == nil { // the decision may be from before a restart of the manager
 		return leaveAlone(ctx, run, describeAlive(s.Name))
 	}
 	return cmp.Or[error](o.sendReset(ctx, run, s.Server, provider.PowerOff), o.WaitAtMost(s.Name+" to power off", replacePoll, operation.BusyTimeout))

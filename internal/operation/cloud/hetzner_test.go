@@ -57,7 +57,7 @@ func TestADeletedServerIsNotConfusedWithTheNextOwnerOfItsAddress(t *testing.T) {
 			t.Fatalf("%s was not reused", deleted.IPv4)
 		}
 		_, err := l.Ops.BootID(ctx, deleted)
-		if err == nil || l.Ops.ProbeTalos(ctx, deleted).Err == nil {
+		if err == nil || l.Ops.Prober.Talos(ctx, deleted).Err == nil {
 			t.Error("the deleted server answers")
 		}
 

@@ -297,7 +297,7 @@ func (o *Operations) callBootstrap(ctx context.Context, cluster fleet.Cluster, s
 	if err := o.Store.SetSetting(ctx, bootstrapCalledKey(cluster), s.ID); err != nil {
 		return err
 	}
-	err := o.WithClusterNode(ctx, &cluster, s, func(ctx context.Context, node *talos.Node) error {
+	err := o.ChangeNode(ctx, &cluster, s, func(ctx context.Context, node *talos.Node) error {
 		return node.Bootstrap(ctx)
 	})
 	if fleet.KindOf(err) == fleet.Conflict { // etcd has just got data
@@ -382,7 +382,7 @@ func bootstrapSkipRules() map[string]workflow.SkipRule {
 }
 
 func (o *Operations) fetchKubernetesVersion(ctx context.Context, cluster fleet.Cluster) (version string, err error) {
-	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
+	err = o.Prober.Query(ctx, func(ctx context.Context) error {
 		k, err := o.Kubernetes(ctx, cluster.ID)
 		if err != nil {
 			return err

@@ -254,19 +254,35 @@ func (o *Operations) waitThenSkipUnreachable(ctx context.Context, run *workflow.
 
 // ApplyEndpoint sets the cluster's recorded endpoint in the node's config, unless the node already has it.
 func (o *Operations) ApplyEndpoint(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (changed bool, err error) {
-	err = o.WithClusterNode(ctx, cluster, s, func(ctx context.Context, node *talos.Node) error {
-		running, err := readSettledConfig(ctx, node, s)
-		if err != nil {
-			return err
-		}
-		config, same, err := machineconfig.WithEndpoint(running, cluster.Endpoint)
-		if err != nil || same {
-			return err
-		}
-		changed = true
-		return node.ApplyWithoutReboot(ctx, config)
+	return o.editConfig(ctx, cluster, s, func(running []byte) ([]byte, bool, error) {
+		return machineconfig.WithEndpoint(running, cluster.Endpoint)
 	})
-	return changed, err
+}
+
+// editConfig applies an edit to the node's config without a reboot, unless it stays the same. Only the apply gets
+// the timeout of a write, so that an unreachable node costs little time.
+func (o *Operations) editConfig(
+	ctx context.Context, cluster *fleet.Cluster, s fleet.Server, edit func([]byte) (config []byte, same bool, err error),
+) (changed bool, err error) {
+	node, err := o.ConnectWith(ctx, cluster, s)
+	if err != nil {
+		return false, err
+	}
+	defer node.Close()
+	var running []byte
+	err = o.Prober.Query(ctx, func(ctx context.Context) (err error) {
+		running, err = readSettledConfig(ctx, node, s)
+		return err
+	})
+	if err != nil {
+		return false, err
+	}
+
+	config, same, err := edit(running)
+	if err != nil || same {
+		return false, err
+	}
+	return true, o.Prober.Write(ctx, func(ctx context.Context) error { return node.ApplyWithoutReboot(ctx, config) })
 }
 
 // waitForEndpoint waits until the Kubernetes API answers at the new endpoint itself. If that is a control plane's private

@@ -138,7 +138,7 @@ func (o *Operations) etcdVolume(ctx context.Context, cluster fleet.Cluster, s fl
 func (o *Operations) requestEtcdWipe(ctx context.Context, run *workflow.Run, cluster fleet.Cluster, planes []fleet.Server) error {
 	errs := make([]error, len(planes))
 	operation.ForEachParallel(len(planes), func(i int) {
-		errs[i] = o.WithClusterNode(ctx, &cluster, planes[i], func(ctx context.Context, node *talos.Node) error {
+		errs[i] = o.ChangeNode(ctx, &cluster, planes[i], func(ctx context.Context, node *talos.Node) error {
 			return node.WipeEtcd(ctx)
 		})
 	})

@@ -154,22 +154,7 @@ func (o *Operations) rotationPause(run *workflow.Run, waitingFor string, timeout
 
 // applyCAs sets the cluster's CAs in the node's config if they differ. It returns why the node does not work with them yet, or "".
 func (o *Operations) applyCAs(ctx context.Context, c *fleet.Cluster, s fleet.Server) (why string, err error) {
-	node, err := o.ConnectWith(ctx, c, s)
-	if err != nil {
-		return "", err
-	}
-	defer node.Close()
-	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
-		running, err := readSettledConfig(ctx, node, s)
-		if err != nil {
-			return err
-		}
-		config, same, err := machineconfig.WithCAs(running, c)
-		if err != nil || same {
-			return err
-		}
-		return node.ApplyWithoutReboot(ctx, config)
-	})
+	_, err = o.editConfig(ctx, c, s, func(running []byte) ([]byte, bool, error) { return machineconfig.WithCAs(running, c) })
 	if err == nil {
 		err = o.verifyNextRoundLogin(ctx, *c, s)
 	}
@@ -208,7 +193,7 @@ func (o *Operations) staleCertificatesReason(ctx context.Context, c fleet.Cluste
 	}
 	defer node.Close()
 	var podSecrets talos.StaticPodSecrets
-	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
+	err = o.Prober.Query(ctx, func(ctx context.Context) error {
 		podSecrets, err = node.StaticPodSecrets(ctx)
 		return err
 	})

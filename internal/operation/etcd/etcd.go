@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/remote/kube"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -21,6 +22,7 @@ type Client struct {
 	Connect    func(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (*talos.Node, error)
 	Kubernetes func(ctx context.Context, clusterID string) (*kube.Cluster, error)
 	Now        func() time.Time
+	Timeouts   probe.Timeouts
 	// WithApproval is operation.Runner.WithApproval.
 	WithApproval func(ctx context.Context, actor, clusterID, action, what, loss string, do func(context.Context) error) error
 }
@@ -38,7 +40,7 @@ func (c *Client) Service(ctx context.Context, cluster *fleet.Cluster, s fleet.Se
 	}
 	defer node.Close()
 	var service talos.Service
-	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
+	err = c.Timeouts.Query(ctx, func(ctx context.Context) error {
 		service, err = node.EtcdService(ctx)
 		return err
 	})

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 )
 
@@ -78,17 +78,14 @@ func (c *Client) fetchMembers(ctx context.Context, cluster *fleet.Cluster, s fle
 		return nil, err
 	}
 	defer node.Close()
-	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
+	err = c.Timeouts.Query(ctx, func(ctx context.Context) error {
 		members, err = node.EtcdMembers(ctx)
 		return err
 	})
 	return members, err
 }
 
-// memberCallTimeout limits a call that changes etcd, on which its members must agree.
-const memberCallTimeout = 8 * time.Second
-
-// WithMemberNode connects to the member's node and calls do with a timeout of memberCallTimeout.
+// WithMemberNode connects to the member's node and calls do within probe.Write.
 func (c *Client) WithMemberNode(ctx context.Context, cluster *fleet.Cluster, m Member, do func(context.Context, *talos.Node) error) error {
 	s, err := c.ServerOf(ctx, m)
 	if err != nil {
@@ -99,7 +96,7 @@ func (c *Client) WithMemberNode(ctx context.Context, cluster *fleet.Cluster, m M
 		return err
 	}
 	defer node.Close()
-	ctx, cancel := context.WithTimeout(ctx, memberCallTimeout)
+	ctx, cancel := c.Timeouts.WithTimeout(ctx, probe.Write)
 	defer cancel()
 	return do(ctx, node)
 }

@@ -5,10 +5,10 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/talos-manager/talos-manager/internal/base/panics"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 )
 
@@ -140,9 +140,6 @@ func (view View) UnsettledReason(include func(Member) bool) string {
 	return ""
 }
 
-// memberListTimeout must allow for four round trips to a distant node.
-const memberListTimeout = 2 * time.Second
-
 // NotVotingReason explains why a control plane's etcd has no vote, or returns "". Until it votes, it adds nothing to the
 // cluster's fault tolerance.
 func (c *Client) NotVotingReason(ctx context.Context, s fleet.Server) (string, error) {
@@ -157,7 +154,7 @@ func (c *Client) NotVotingReason(ctx context.Context, s fleet.Server) (string, e
 	var queries panics.WaitGroup
 	defer queries.Wait()
 	// Query all in parallel with a short timeout, because a lost control plane never answers.
-	queryCtx, cancel := context.WithTimeout(ctx, memberListTimeout)
+	queryCtx, cancel := c.Timeouts.WithTimeout(ctx, probe.Ping)
 	defer cancel()
 	type reply struct {
 		own     bool

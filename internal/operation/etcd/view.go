@@ -157,7 +157,7 @@ func (c *Client) queryServer(ctx context.Context, cluster *fleet.Cluster, s flee
 		return Answer{hostname: s.Hostname(), serverID: s.ID, err: err}
 	}
 	defer node.Close()
-	_ = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
+	_ = c.Timeouts.Query(ctx, func(ctx context.Context) error {
 		if _, err := node.Version(ctx); err != nil { // distinguishes an unreachable node from a stopped etcd
 			answer = Answer{hostname: s.Hostname(), serverID: s.ID, err: err}
 			return err

@@ -13,13 +13,14 @@ import (
 	"github.com/talos-manager/talos-manager/internal/base/panics"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/firewall"
-	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 )
 
 const (
-	// checkStageTimeout limits each of the two stages of a check. Together they stay below the 30 s that proxies give a request.
-	checkStageTimeout = 12 * time.Second
+	// checkStageTimeout limits each of the two stages of a check. By default, they stay below the 30 s that
+	// proxies give a request.
+	checkStageTimeout = probe.Limit(12 * time.Second)
 	maxParallelCalls  = 128
 	maxCheckRows      = 200 // of each table
 	maxCheckFaults    = 20
@@ -114,7 +115,7 @@ func (o *Operations) runCheck(ctx context.Context, cluster fleet.Cluster) (clien
 	var paths []*checkedPath
 	wg.Go(func() { c.tryPorts(ctx) })
 	wg.Go(func() {
-		probeAll(ctx, c.nodes, maxParallelCalls, queryNode)
+		probeAll(ctx, c.Prober.Timeouts, c.nodes, maxParallelCalls, c.queryNode)
 		paths = c.tryPaths(ctx)
 	})
 	if wg.Wait(); ctx.Err() != nil {
@@ -146,16 +147,16 @@ func checkableNodes(plan Plan) (nodes []*checkedNode) {
 	return nodes
 }
 
-// probeAll calls probe for the items in parallel, and skips those that the time of a stage does not suffice for. A probe that has
+// probeAll calls try for the items in parallel, and skips those that the time of a stage does not suffice for. A probe that has
 // started gets its full time, so that silence always means the same.
-func probeAll[T any](ctx context.Context, items []T, parallel int, probe func(context.Context, T)) {
-	lastStart := time.Now().Add(checkStageTimeout - 2*operation.ProbeTimeout)
+func probeAll[T any](ctx context.Context, t probe.Timeouts, items []T, parallel int, try func(context.Context, T)) {
+	lastStart := time.Now().Add(t.Timeout(checkStageTimeout - 2*probe.Query))
 	var g panics.ErrGroup
 	g.SetLimit(parallel)
 	for _, item := range items {
 		g.Go(func() error {
 			if ctx.Err() == nil && time.Now().Before(lastStart) {
-				probe(ctx, item)
+				try(ctx, item)
 			}
 			return nil
 		})
@@ -163,8 +164,8 @@ func probeAll[T any](ctx context.Context, items []T, parallel int, probe func(co
 	_ = g.Wait() // no probe returns an error
 }
 
-func queryNode(ctx context.Context, n *checkedNode) {
-	n.answers = talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
+func (c *firewallCheck) queryNode(ctx context.Context, n *checkedNode) {
+	n.answers = c.Prober.Query(ctx, func(ctx context.Context) (err error) {
 		if n.links, n.peers, err = n.conn.Links(ctx, n.isControlPlane()); err == nil {
 			_, n.seen, _ = addressSeenBy(ctx, n.conn) // without it, less follows from the rules
 		}

@@ -14,7 +14,7 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/firewall"
-	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 )
 
@@ -46,17 +46,17 @@ func (c *firewallCheck) tryPaths(ctx context.Context) (paths []*checkedPath) {
 			}
 		}
 	}
-	lastRetry := time.Now().Add(checkStageTimeout / 2)
-	probeAll(ctx, paths, maxParallelCalls, func(ctx context.Context, p *checkedPath) {
-		tryPath(ctx, p)
+	lastRetry := time.Now().Add(c.Prober.Timeout(checkStageTimeout / 2))
+	probeAll(ctx, c.Prober.Timeouts, paths, maxParallelCalls, func(ctx context.Context, p *checkedPath) {
+		c.tryPath(ctx, p)
 		if p.large == client.LargePass || p.isExplained || p.tunnelIsDown || !p.from.answers {
 			return
 		}
 		isConfirmed := false // a busy node misses timeouts too
 		if time.Now().Before(lastRetry) {
-			wasFast := p.endsAreFast(ctx)
-			tryPath(ctx, p)
-			isConfirmed = p.large == client.LargePass || wasFast && p.endsAreFast(ctx)
+			wasFast := c.endsAreFast(ctx, p)
+			c.tryPath(ctx, p)
+			isConfirmed = p.large == client.LargePass || wasFast && c.endsAreFast(ctx, p)
 		}
 		if !isConfirmed && p.failure == "" {
 			p.reach, p.large, p.isSlow = client.CheckUnknown, client.CheckNotTried, true
@@ -79,7 +79,7 @@ func (c *firewallCheck) derivePath(from, to firewall.Endpoint, settled bool) pat
 	return r
 }
 
-func tryPath(ctx context.Context, p *checkedPath) {
+func (c *firewallCheck) tryPath(ctx context.Context, p *checkedPath) {
 	if !p.from.answers {
 		return
 	}
@@ -89,17 +89,17 @@ func tryPath(ctx context.Context, p *checkedPath) {
 	}
 	p.reach, p.basis, p.large = client.ReachYes, client.BasisMeasured, client.LargePass
 
-	err := talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return p.from.conn.CallThrough(ctx, target) })
+	err := c.Prober.Query(ctx, func(ctx context.Context) error { return p.from.conn.CallThrough(ctx, target) })
 	p.tunnelIsDown = err != nil && peerOf(p.from, p.to).State == "down" // then an old connection may still look established
 	switch p.failure = talos.FailureText(err); {
 	case err == nil:
-		err := talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return p.from.conn.CallThroughLarge(ctx, target) })
+		err := c.Prober.Query(ctx, func(ctx context.Context) error { return p.from.conn.CallThroughLarge(ctx, target) })
 		if p.failure = talos.FailureText(err); p.failure != "" {
 			p.large = client.CheckNotTried
 		} else if err != nil {
 			p.large = client.LargeLost
 		}
-	case p.failure == "" && !p.tunnelIsDown && (talos.IsHandshakeTimeout(err) || p.isConnected(ctx)): // the first message of TLS already fills a packet
+	case p.failure == "" && !p.tunnelIsDown && (talos.IsHandshakeTimeout(err) || c.isConnected(ctx, p)): // the first message of TLS already fills a packet
 		p.large = client.LargeLost
 	default:
 		p.reach, p.large, p.isExplained = client.ReachNo, client.CheckNotTried, !p.to.answers
@@ -107,15 +107,15 @@ func tryPath(ctx context.Context, p *checkedPath) {
 }
 
 // endsAreFast reports whether both nodes send the large answer straight to the manager in half the time that the path had.
-func (p *checkedPath) endsAreFast(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, operation.ProbeTimeout/2)
+func (c *firewallCheck) endsAreFast(ctx context.Context, p *checkedPath) bool {
+	ctx, cancel := c.Prober.WithTimeout(ctx, probe.Query/2)
 	defer cancel()
 	return p.from.conn.CallLarge(ctx) == nil && p.to.conn.CallLarge(ctx) == nil
 }
 
 // isConnected reports whether the target has a connection from the control plane.
-func (p *checkedPath) isConnected(ctx context.Context) (connected bool) {
-	return p.to.answers && talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
+func (c *firewallCheck) isConnected(ctx context.Context, p *checkedPath) (connected bool) {
+	return p.to.answers && c.Prober.Query(ctx, func(ctx context.Context) error {
 		own, callers, err := p.to.conn.Callers(ctx)
 		connected = slices.ContainsFunc(callers, func(a netip.AddrPort) bool {
 			return a.Addr() != p.to.seen && a != own && p.from.linkWith(a.Addr()).Name != "" // the manager may run on that node

@@ -13,7 +13,6 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/firewall"
-	"github.com/talos-manager/talos-manager/internal/operation"
 )
 
 const (
@@ -75,19 +74,15 @@ func (c *firewallCheck) tryPorts(ctx context.Context) {
 			}
 		}
 	}
-	probeAll(ctx, targets, maxParallelDials, func(ctx context.Context, t target) {
+	probeAll(ctx, c.Prober.Timeouts, targets, maxParallelDials, func(ctx context.Context, t target) {
 		t.measured = c.tryPort(ctx, netip.AddrPortFrom(t.address, t.port))
 	})
 }
 
 // tryPort opens a connection, and sends nothing.
 func (c *firewallCheck) tryPort(ctx context.Context, target netip.AddrPort) string {
-	ctx, cancel := context.WithTimeout(ctx, operation.ProbeTimeout)
-	defer cancel()
-	conn, err := c.Dial(ctx, "tcp", target.String())
-	switch {
+	switch err := c.Prober.TCP(ctx, target.String()); {
 	case err == nil:
-		conn.Close()
 		return client.PortOpen
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return client.PortRefused

@@ -9,7 +9,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/firewall"
-	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -68,7 +68,7 @@ func (o *Operations) isBehindBalancer(ctx context.Context, c fleet.Cluster, reco
 	for _, node := range record.Network.Strangers {
 		addresses = append(addresses, routableAddresses(node.Addresses)...)
 	}
-	if !leadsElsewhere(ctx, c.Endpoint, addresses, record.Network.Balancer) {
+	if !o.leadsElsewhere(ctx, c.Endpoint, addresses, record.Network.Balancer) {
 		return false, nil
 	}
 
@@ -78,7 +78,7 @@ func (o *Operations) isBehindBalancer(ctx context.Context, c fleet.Cluster, reco
 			addresses = append(addresses, (&Member{Server: s}).collectAddresses()...)
 		}
 	}
-	return len(addresses) > 0 && leadsElsewhere(ctx, c.Endpoint, addresses, record.Network.Balancer), err
+	return len(addresses) > 0 && o.leadsElsewhere(ctx, c.Endpoint, addresses, record.Network.Balancer), err
 }
 
 // CheckAllowsEndpoint refuses a new endpoint that the cluster's firewall would shut out.
@@ -129,12 +129,12 @@ func isAllPrivate(c fleet.Cluster, nodes []fleet.KubernetesNode) bool {
 }
 
 // leadsElsewhere reports whether an endpoint has an address outside the networks. It returns known if DNS does not answer.
-func leadsElsewhere(ctx context.Context, endpoint string, networks []netip.Prefix, known bool) bool {
+func (o *Operations) leadsElsewhere(ctx context.Context, endpoint string, networks []netip.Prefix, known bool) bool {
 	u, err := url.Parse(endpoint)
 	if err != nil {
 		return known
 	}
-	ctx, cancel := context.WithTimeout(ctx, operation.ProbeTimeout)
+	ctx, cancel := o.Prober.WithTimeout(ctx, probe.Query)
 	defer cancel()
 	addresses, err := net.DefaultResolver.LookupNetIP(ctx, "ip", u.Hostname())
 	if err != nil {

@@ -254,7 +254,7 @@ func (o *Operations) findAnswering(ctx context.Context, batch []ProviderFirewall
 	answers := make([]bool, len(batch))
 	operation.ForEachParallel(len(batch), func(i int) {
 		s := batch[i].Member.Server
-		answers[i] = o.ProbeTalos(ctx, s).Err == nil || batch[i].Phase != firewall.Running && o.AnswersSSH(ctx, s)
+		answers[i] = o.Prober.Talos(ctx, s).Err == nil || batch[i].Phase != firewall.Running && o.Prober.SSH(ctx, s) == nil
 	})
 	return answers
 }

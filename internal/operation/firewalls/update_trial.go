@@ -12,19 +12,20 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/manage/patches"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
 const (
 	ingressEffectDelay = 3 * time.Second // until the kernel has the rules of a new config
-	ingressCallTimeout = 15 * time.Second
-	trialConnections   = 3 // a single lost packet does not fail a trial
+	trialConnections   = 3               // a single lost packet does not fail a trial
 )
 
 // ingressChange holds a node's configs before and after the change of its rules. They contain secrets.
 type ingressChange struct {
 	node           *talos.Node
+	timeouts       probe.Timeouts
 	version        string
 	before         []byte
 	running, boots []byte // they differ if the node has a staged config
@@ -44,7 +45,7 @@ func (u *ingressUpdate) updateNode(ctx context.Context, m Member, onTrial bool) 
 		return err
 	}
 	defer node.Close()
-	change := ingressChange{node: node}
+	change := ingressChange{node: node, timeouts: u.Prober.Timeouts}
 	if err := u.prepareChange(ctx, m, &change); err != nil {
 		return err
 	}
@@ -69,14 +70,14 @@ func (u *ingressUpdate) updateNode(ctx context.Context, m Member, onTrial bool) 
 }
 
 func (u *ingressUpdate) prepareChange(ctx context.Context, m Member, c *ingressChange) error {
-	if err := talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
+	if err := u.Prober.Query(ctx, func(ctx context.Context) error {
 		version, err := c.node.Version(ctx)
 		c.version = version.Tag
 		return err
 	}); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, ingressCallTimeout) // it answers, and may be busy
+	ctx, cancel := u.Prober.WithTimeout(ctx, probe.Config) // it answers, and may be busy
 	defer cancel()
 	running, persistent, err := c.node.MachineConfigs(ctx)
 	if err != nil {
@@ -138,10 +139,11 @@ func (u *ingressUpdate) checkManagerAllowed(ctx context.Context, m Member, node 
 // tryRules has a node keep the rules only if a new connection reaches it. If the manager is killed meanwhile, Talos takes them back.
 // Any call but a trial ends a trial and leaves its config running, so a staged config can stay staged.
 func (u *ingressUpdate) tryRules(ctx context.Context, m Member, c ingressChange) error {
-	if err := talos.WithProbeTimeout(ctx, c.node.EnsurePersistentConfig); err != nil {
+	if err := u.Prober.Write(ctx, c.node.EnsurePersistentConfig); err != nil {
 		return err
 	}
-	trial := operation.Trial{Until: u.Now().Add(u.Paced(talos.TryTimeout + ingressCallTimeout)), OperationID: u.run.ID(), ChangesNetwork: true, ByFirewall: true}
+	until := u.Now().Add(u.PacedTimeout(talos.TryTimeout) + u.Paced(u.Prober.TryTimeout()))
+	trial := operation.Trial{Until: until, OperationID: u.run.ID(), ChangesNetwork: true, ByFirewall: true}
 	if err := u.RecordTrial(ctx, m.ID, trial); err != nil {
 		return err
 	}
@@ -202,7 +204,11 @@ func (u *ingressUpdate) readRunningConfig(ctx context.Context, s fleet.Server) (
 }
 
 func (c ingressChange) apply(ctx context.Context, config []byte, mode talos.ApplyMode) error {
-	ctx, cancel := context.WithTimeout(ctx, ingressCallTimeout)
+	timeout := c.timeouts.Timeout(probe.Config)
+	if mode == talos.ApplyTry {
+		timeout = c.timeouts.TryTimeout()
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	return c.node.ApplyConfig(ctx, config, mode)
 }

@@ -148,7 +148,7 @@ func (o *Operations) isFirewallCurrent(ctx context.Context, clusterID string) (b
 }
 
 func (o *Operations) answersAsNode(ctx context.Context, s fleet.Server) bool {
-	if !o.ProbeTalos(ctx, s).Configured {
+	if !o.Prober.Talos(ctx, s).Configured {
 		return false
 	}
 	_, err := o.BootID(ctx, s)

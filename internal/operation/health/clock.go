@@ -9,7 +9,6 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
-	"github.com/talos-manager/talos-manager/internal/remote/talos"
 )
 
 // clockWarning leaves some of fleet.MaxClockSkew, beyond which new certificates are refused.
@@ -44,7 +43,7 @@ func clockOffset(ctx context.Context, r *operation.Runner, cluster fleet.Cluster
 		return 0, false
 	}
 	defer k.Close()
-	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
+	err = r.Prober.Query(ctx, func(ctx context.Context) error {
 		offset, err = k.ClockOffset(ctx)
 		return err
 	})

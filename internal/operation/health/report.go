@@ -16,6 +16,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/etcd"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/remote/kube"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -71,7 +72,7 @@ type KubeNode struct {
 	hasWrongProviderID bool
 }
 
-const inspectTimeout = 10 * time.Second // for the whole cluster; a user is waiting
+const inspectTimeout = probe.Limit(10 * time.Second) // for the whole cluster; a user is waiting
 
 // Inspect queries the Talos API of each node and the Kubernetes API. Anything that has not answered within inspectTimeout
 // is reported as such. Nothing is stored.
@@ -88,7 +89,7 @@ func Inspect(ctx context.Context, r *operation.Runner, ref string) (ClusterRepor
 	report := ClusterReport{At: r.Now(), Cluster: cluster.Name, Talos: cluster.NextTalos(), Nodes: make([]operation.NodeReport, len(servers))}
 	start := time.Now()
 	slices.SortFunc(servers, func(a, b fleet.Server) int { return fleet.CompareNames(a.Hostname(), b.Hostname()) })
-	queryCtx, cancel := context.WithTimeout(ctx, inspectTimeout)
+	queryCtx, cancel := r.Prober.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
 	var wg panics.WaitGroup
 	wg.Go(func() { report.Kubernetes = inspectKubernetes(queryCtx, r, cluster, servers) })

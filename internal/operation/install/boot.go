@@ -81,7 +81,7 @@ func (o *Operations) waitForDiskBoot(ctx context.Context, run *workflow.Run, s f
 		}
 	}
 
-	if probe := o.ProbeTalos(ctx, s); probe.Err == nil {
+	if probe := o.Prober.Talos(ctx, s); probe.Err == nil {
 		run.Log(ctx, "Talos responds at %s", s.Address())
 		return nil
 	}

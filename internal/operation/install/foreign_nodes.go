@@ -8,6 +8,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -26,8 +27,8 @@ func (o *Operations) FindForeignNodes(ctx context.Context) (nodes []ForeignNode,
 	servers = slices.DeleteFunc(servers, func(s fleet.Server) bool {
 		return s.Address() == "" || s.Assignment.Assigned() && s.State != fleet.Known
 	})
-	probes := make([]operation.TalosProbe, len(servers))
-	operation.ForEachParallel(len(servers), func(i int) { probes[i] = o.ProbeTalos(ctx, servers[i]) })
+	probes := make([]probe.Handshake, len(servers))
+	operation.ForEachParallel(len(servers), func(i int) { probes[i] = o.Prober.Talos(ctx, servers[i]) })
 
 	for i, p := range probes {
 		if silent := p.Err != nil && !errors.Is(p.Err, syscall.ECONNREFUSED); silent || p.Configured {

@@ -69,7 +69,7 @@ func (o *Operations) verifyInstalledNode(ctx context.Context, run *workflow.Run,
 	if err != nil {
 		return err
 	}
-	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return o.verifyAndRecordNode(ctx, run, node, s, state) })
+	err = o.Prober.Query(ctx, func(ctx context.Context) error { return o.verifyAndRecordNode(ctx, run, node, s, state) })
 	if err == nil {
 		if err := o.Store.RevokeConfigCode(ctx, s.ID); err != nil { // its one-time code has served its purpose
 			return err
@@ -129,7 +129,7 @@ func (o *Operations) resendLostConfig(ctx context.Context, run *workflow.Run, s 
 		return false, err
 	}
 
-	probe := o.ProbeTalos(ctx, s)
+	probe := o.Prober.Talos(ctx, s)
 	if probe.Configured || probe.Err != nil {
 		return false, nil
 	}

@@ -3,12 +3,12 @@ package install
 import (
 	"cmp"
 	"context"
-	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verdict"
 	"github.com/talos-manager/talos-manager/internal/manage/patches"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/remote/imagefactory"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
@@ -131,7 +131,7 @@ func (o *Operations) precheckUpgradable(ctx context.Context, s fleet.Server) err
 	if err != nil {
 		return nil //nolint:nilerr // one of the problems already
 	}
-	ctx, cancel := context.WithTimeout(ctx, previewProbeTimeout)
+	ctx, cancel := o.Prober.WithTimeout(ctx, probe.Preview)
 	defer cancel()
 	version, facts, err := o.queryMaintenance(ctx, s, "")
 	if _, installed := verdict.SystemDisk(facts); err != nil || !installed {
@@ -140,19 +140,16 @@ func (o *Operations) precheckUpgradable(ctx context.Context, s fleet.Server) err
 	return checkUpgradable(s, rendered, version.Tag)
 }
 
-// previewProbeTimeout is how long a machine may take to answer for a mere prediction.
-const previewProbeTimeout = time.Second
-
 // probeMaintenanceMode reports, by server ID, whether Talos answers in maintenance mode. It probes only manually added servers,
 // because only they are installed from that mode.
 func (o *Operations) probeMaintenanceMode(ctx context.Context, servers ...fleet.Server) map[string]bool {
-	ctx, cancel := context.WithTimeout(ctx, previewProbeTimeout)
+	ctx, cancel := o.Prober.WithTimeout(ctx, probe.Preview)
 	defer cancel()
 	found := make([]bool, len(servers))
 	operation.ForEachParallel(len(servers), func(i int) {
 		if s := servers[i]; s.Provider == fleet.Manual && !s.IsNode() {
-			probe := o.ProbeTalos(ctx, s)
-			found[i] = probe.Err == nil && !probe.Configured
+			handshake := o.Prober.Talos(ctx, s)
+			found[i] = handshake.Err == nil && !handshake.Configured
 		}
 	})
 	out := map[string]bool{}

@@ -123,7 +123,7 @@ func (o *Operations) probeSSH(ctx context.Context, s fleet.Server) ProbeResult {
 func (o *Operations) probeTalosPort(ctx context.Context, s fleet.Server, withFacts bool) ProbeResult {
 	nothing := ProbeResult{Found: FoundNothing, Text: "neither SSH nor Talos responds at " + s.Address()}.withAdvice(
 		fleet.Advicef("boot the server's rescue system with the manager's public key in it (%s prints it), or a Talos image without a config", fleet.Command("ssh-key show", "")))
-	probe := o.ProbeTalos(ctx, s)
+	probe := o.Prober.Talos(ctx, s)
 	switch {
 	case probe.Configured:
 		p := o.probeConfiguredTalos(ctx, s)
@@ -169,7 +169,7 @@ func (o *Operations) probeConfiguredTalos(ctx context.Context, s fleet.Server) P
 			continue
 		}
 		var version talos.Version
-		err = talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
+		err = o.Prober.Query(ctx, func(ctx context.Context) (err error) {
 			version, err = node.Version(ctx)
 			return err
 		})

@@ -80,7 +80,7 @@ func (o *Operations) pushConfig(ctx context.Context, run *workflow.Run, s fleet.
 	if p.Fingerprint == "" {
 		p.Fingerprint = boot.MaintenanceFingerprint // verified when its facts were read
 	}
-	probe := o.ProbeTalos(ctx, s)
+	probe := o.Prober.Talos(ctx, s)
 	switch {
 	case !p.SendingAt.IsZero() && (probe.Configured || probe.Err != nil && o.Now().Sub(p.SendingAt) > o.Paced(pushAcceptedAfter)):
 		return o.recordConfigSent(ctx, run, s, p, "it has left maintenance mode")
@@ -235,7 +235,7 @@ func (o *Operations) sendConfig(ctx context.Context, run *workflow.Run, s fleet.
 	defer node.Close()
 
 	reply := ""
-	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
+	err = o.Prober.Write(ctx, func(ctx context.Context) error {
 		reply, err = node.ApplyAuto(ctx, config)
 		return err
 	})

@@ -70,7 +70,7 @@ func (o *Operations) liftLimitIfLockedOut(ctx context.Context, run *workflow.Run
 	if o.Now().Sub(run.StepStarted()) < o.PacedTimeout(pushSourceTimeout) {
 		return nil
 	}
-	if probe := o.ProbeTalos(ctx, s); probe.Err == nil || errors.Is(probe.Err, syscall.ECONNREFUSED) { // it passes the firewall
+	if probe := o.Prober.Talos(ctx, s); probe.Err == nil || errors.Is(probe.Err, syscall.ECONNREFUSED) { // it passes the firewall
 		return nil
 	}
 

@@ -10,6 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
 	"github.com/talos-manager/talos-manager/internal/remote/rescue"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -345,7 +346,7 @@ func (o *Operations) pinPublishedHostKeys(ctx context.Context, run *workflow.Run
 }
 
 func (o *Operations) isSSHListening(ctx context.Context, s fleet.Server) bool {
-	ctx, cancel := context.WithTimeout(ctx, max(o.PacedTimeout(operation.ProbeTimeout), 100*time.Millisecond))
+	ctx, cancel := o.Prober.WithTimeout(ctx, probe.Query)
 	defer cancel()
 	return rescue.IsListening(ctx, o.rescueOptions(s, nil))
 }
@@ -422,7 +423,11 @@ func (o *Operations) escalateRescueBoot(ctx context.Context, run *workflow.Run, 
 const manualRestartPollInterval = 5 * time.Second
 
 func (o *Operations) rescueOptions(s fleet.Server, hostKeys []string) rescue.Options {
-	return rescue.Options{Server: s.Name, Address: s.RescueAddress(), Port: cmp.Or(s.SSHPort(), o.SSHPort), Key: o.Key, HostKeyPins: hostKeys, Generic: s.Provider == fleet.Manual, Dial: o.Dial}
+	return rescue.Options{
+		Server: s.Name, Address: s.RescueAddress(), Port: cmp.Or(s.SSHPort(), o.SSHPort), Key: o.Key,
+		HostKeyPins: hostKeys, Generic: s.Provider == fleet.Manual, Dial: o.Dial,
+		Timeout: o.Prober.Timeout(probe.Series),
+	}
 }
 
 // openPinnedRescue connects to the rescue system that this operation booted, and to no other.

@@ -45,7 +45,7 @@ func (o *Operations) detectMissedRescue(ctx context.Context, run *workflow.Run, 
 	}
 
 	switch {
-	case o.ProbeTalos(ctx, s).Err == nil:
+	case o.Prober.Talos(ctx, s).Err == nil:
 		run.Warn(ctx, "%s is running another OS: the rescue activation is used up", s.Name)
 	case boot.Booted && len(boot.Resets.Attempts) == 1 && o.Now().Sub(boot.BootReportedAt) > o.PacedTimeout(sshdStartTimeout): // only once, because a firewall looks the same
 		run.Warn(ctx, "the rescue system of %s booted but is unreachable: someone may have restarted the server", s.Name)

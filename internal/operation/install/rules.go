@@ -11,7 +11,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/remote/kube"
-	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
@@ -24,7 +23,18 @@ func (o *Operations) taintOnceRegistered(ctx context.Context, run *workflow.Run,
 	if err != nil || len(fleet.TaintingRules(&s, rules)) == 0 {
 		return err
 	}
-	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return o.applyNodeRules(ctx, run, s) })
+	err = o.Prober.Query(ctx, func(ctx context.Context) error { // an API that is not up yet must not use up the step
+		k, err := o.Kubernetes(ctx, s.Assignment.ClusterID)
+		if err != nil {
+			return err
+		}
+		defer k.Close()
+		_, err = k.Node(ctx, s.Hostname())
+		return err
+	})
+	if err == nil {
+		err = o.Prober.Write(ctx, func(ctx context.Context) error { return o.applyNodeRules(ctx, run, s) })
+	}
 	if err != nil { // the wait for the node reports why, and labelNode tries again
 		o.Log.Debug("node not tainted yet", "server", s.ID, "error", err)
 	}

@@ -83,7 +83,7 @@ func (o *Operations) readNewNode(ctx context.Context, run *workflow.Run) (n newN
 	}
 	defer node.Close()
 	var services []talos.Service
-	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
+	err = o.Prober.Query(ctx, func(ctx context.Context) (err error) {
 		if services, err = node.Services(ctx); err != nil {
 			return err
 		}
@@ -297,7 +297,11 @@ func (o *Operations) endStandalone(ctx context.Context, run *workflow.Run, n new
 }
 
 func (o *Operations) applyWithoutReboot(ctx context.Context, s fleet.Server, config []byte) error {
-	return o.WithNode(ctx, s, func(ctx context.Context, node *talos.Node) error {
+	cluster, err := o.Store.Cluster(ctx, s.Assignment.ClusterID)
+	if err != nil {
+		return err
+	}
+	return o.ChangeNode(ctx, &cluster, s, func(ctx context.Context, node *talos.Node) error {
 		return node.ApplyWithoutReboot(ctx, config)
 	})
 }

@@ -195,7 +195,7 @@ func (o *Operations) waitForRecoveredNode(
 	defer node.Close()
 
 	var id talos.Identity
-	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
+	err = o.Prober.Query(ctx, func(ctx context.Context) error {
 		id, err = node.Identity(ctx)
 		return err
 	})

@@ -9,6 +9,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -244,14 +245,21 @@ func (o *Operations) applyPlannedConfig(ctx context.Context, req operation.Reque
 		return err
 	}
 	defer node.Close()
-	ctx, cancel := context.WithTimeout(ctx, configCheckTimeout)
+	ctx, cancel := o.Prober.WithTimeout(ctx, probe.Config)
 	defer cancel()
 	if plan.mode == talos.ApplyTry {
 		if err := node.EnsurePersistentConfig(ctx); err != nil {
 			return err
 		}
+		return o.applyInTryMode(ctx, node, plan.Wanted)
 	}
 	return node.ApplyConfig(ctx, plan.Wanted, plan.mode)
+}
+
+func (o *Operations) applyInTryMode(ctx context.Context, node *talos.Node, config []byte) error {
+	ctx, cancel := context.WithTimeout(ctx, o.Prober.TryTimeout())
+	defer cancel()
+	return node.ApplyConfig(ctx, config, talos.ApplyTry)
 }
 
 // waitIfUnavailable turns an Unavailable error into a pause: the node does not answer or is busy with another config.

@@ -9,6 +9,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage/patches"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -72,7 +73,7 @@ func (o *Operations) startNetworkTrial(ctx context.Context, run *workflow.Run, r
 		return err
 	}
 	defer node.Close()
-	callCtx, cancel := context.WithTimeout(ctx, configCheckTimeout)
+	callCtx, cancel := o.Prober.WithTimeout(ctx, probe.Config)
 	defer cancel()
 	if err := node.EnsurePersistentConfig(callCtx); err != nil {
 		return o.waitIfUnavailable(req, plan.RedactError(err))
@@ -89,7 +90,7 @@ func (o *Operations) startNetworkTrial(ctx context.Context, run *workflow.Run, r
 	if err := o.recordTrialStart(ctx, run, req, plan); err != nil {
 		return err
 	}
-	switch err := node.ApplyConfig(callCtx, plan.Wanted, talos.ApplyTry); {
+	switch err := o.applyInTryMode(callCtx, node, plan.Wanted); {
 	case err == nil:
 		trial.AppliedAt = o.Now()
 		run.Log(ctx, "%s runs the config in try mode, because it changes the network", req.Server.Name)
@@ -111,7 +112,7 @@ func (o *Operations) verifyNetworkTrial(ctx context.Context, run *workflow.Run, 
 	}
 	defer node.Close()
 	var running, persistent []byte
-	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
+	err = o.Prober.Query(ctx, func(ctx context.Context) (err error) {
 		running, persistent, err = node.MachineConfigs(ctx)
 		return err
 	})
@@ -140,7 +141,7 @@ func (o *Operations) verifyNetworkTrial(ctx context.Context, run *workflow.Run, 
 		return o.configEffectPause(req, servicePollInterval)
 	}
 
-	if err := talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return node.ApplyConfig(ctx, running, talos.ApplyNow) }); err != nil {
+	if err := o.Prober.Write(ctx, func(ctx context.Context) error { return node.ApplyConfig(ctx, running, talos.ApplyNow) }); err != nil {
 		return o.waitIfUnavailable(req, err)
 	}
 	run.Log(ctx, "%s accepts new connections and keeps the config", req.Server.Name)
@@ -150,13 +151,14 @@ func (o *Operations) verifyNetworkTrial(ctx context.Context, run *workflow.Run, 
 // handleRevertedTrial ends the trial of a node that runs its old config. If no connection has failed, the manager was down or
 // the node never got the new config, so the trial is repeated.
 func (o *Operations) handleRevertedTrial(ctx context.Context, run *workflow.Run, req operation.Request, trial networkTrial, node *talos.Node, running, persistent []byte) error {
-	if tried := !trial.AppliedAt.IsZero() || o.Now().Sub(trial.RequestedAt) >= o.Paced(talos.TryTimeout); !tried || !trial.WasUnreachable {
+	tried := !trial.AppliedAt.IsZero() || o.Now().Sub(trial.RequestedAt) >= o.PacedTimeout(talos.TryTimeout)
+	if !tried || !trial.WasUnreachable {
 		return o.clearNetworkTrial(ctx, run, req, o.WaitAtMost(req.Server.Name+" to try the config again", servicePollInterval, serviceTimeout))
 	}
 
 	same, err := patches.Equivalent(running, persistent)
 	if err == nil && !same { // the config was staged before the trial; the next boot would cut the node off for good
-		err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return node.ApplyConfig(ctx, running, talos.ApplyNow) })
+		err = o.Prober.Write(ctx, func(ctx context.Context) error { return node.ApplyConfig(ctx, running, talos.ApplyNow) })
 	}
 	if err == nil {
 		err = o.ClearTrial(ctx, req.Server.ID)
@@ -194,7 +196,7 @@ func (o *Operations) waitForUserNetworkTrial(ctx context.Context, req operation.
 	if err != nil || !trying || !trial.ChangesNetwork {
 		return err
 	}
-	if trial.Until.Sub(o.Now()) > o.Paced(talos.TryTimeout-configEffectDelay) {
+	if trial.Until.Sub(o.Now()) > o.PacedTimeout(talos.TryTimeout)-o.Paced(configEffectDelay) {
 		return o.configEffectPause(req, servicePollInterval)
 	}
 	running, persistent, err := o.MachineConfigs(ctx, req.Server)

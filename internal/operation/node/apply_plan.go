@@ -5,17 +5,14 @@ import (
 	"context"
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/manage/patches"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 )
-
-// configCheckTimeout is how long a node may take to validate a machine config.
-const configCheckTimeout = 15 * time.Second
 
 // applyPlan is the difference between a node's running config and the rendered one, and what an apply does about it.
 type applyPlan struct {
@@ -44,7 +41,7 @@ func (o *Operations) planApply(ctx context.Context, req applyRequest) (plan appl
 		return plan, err
 	}
 	defer node.Close()
-	ctx, cancel := context.WithTimeout(ctx, configCheckTimeout)
+	ctx, cancel := o.Prober.WithTimeout(ctx, probe.Config)
 	defer cancel()
 	version, err := node.Version(ctx)
 	if err != nil {

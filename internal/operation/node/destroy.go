@@ -179,7 +179,7 @@ func (o *Operations) describeDeletion(ctx context.Context, req operation.Request
 	case own.gone:
 		return "", nil
 	case !s.IsNode():
-		if o.ProbeTalos(ctx, s).Configured {
+		if o.Prober.Talos(ctx, s).Configured {
 			text += req.Warn("It runs Talos with a machine config, and may be a node that the manager does not know. It is not drained, and does not leave etcd.")
 		}
 		return text, nil

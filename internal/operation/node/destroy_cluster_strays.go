@@ -32,7 +32,7 @@ func (o *Operations) checkNoStrayNodes(ctx context.Context, c fleet.Cluster) err
 	operation.ForEachParallel(len(candidates), func(i int) {
 		s := candidates[i]
 		s.Assignment.ClusterID = c.ID
-		if o.ProbeTalos(ctx, s).Configured {
+		if o.Prober.Talos(ctx, s).Configured {
 			_, err := o.BootID(ctx, s)
 			runs[i] = err == nil
 		}

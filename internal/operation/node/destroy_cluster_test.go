@@ -45,7 +45,7 @@ func TestAMixedClusterWithBrokenNodesIsRemoved(t *testing.T) {
 		l.wantServers(wiped...)
 		for _, name := range wiped {
 			s := l.Server(t, name)
-			if probe := l.Ops.ProbeTalos(ctx, s); probe.Err != nil || probe.Configured || s.Assignment.Assigned() {
+			if probe := l.Ops.Prober.Talos(ctx, s); probe.Err != nil || probe.Configured || s.Assignment.Assigned() {
 				t.Errorf("%s is not wiped and unassigned: %+v, %+v", name, probe, s.Assignment)
 			}
 		}

@@ -146,7 +146,7 @@ func (o *Operations) restartOnce(ctx context.Context, run *workflow.Run, s fleet
 	if err != nil {
 		return err
 	}
-	if slices.Contains(restarted, s.ID) || o.ProbeTalos(ctx, s).Err == nil {
+	if slices.Contains(restarted, s.ID) || o.Prober.Talos(ctx, s).Err == nil {
 		return nil
 	}
 	driver, err := o.Drivers.Driver(ctx, s.AccountID)

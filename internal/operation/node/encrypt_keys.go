@@ -9,6 +9,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
 	"github.com/talos-manager/talos-manager/internal/manage/patches"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -71,7 +72,7 @@ func (o *Operations) sendKeys(ctx context.Context, run *workflow.Run, req operat
 		return err
 	}
 	defer node.Close()
-	ctx, cancel := context.WithTimeout(ctx, configCheckTimeout)
+	ctx, cancel := o.Prober.WithTimeout(ctx, probe.Config)
 	defer cancel()
 	needsReboot, err := node.DryRunApply(ctx, config)
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
 	"github.com/talos-manager/talos-manager/internal/manage/patches"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 )
 
@@ -38,7 +39,7 @@ func (o *Operations) planEncryption(ctx context.Context, req operation.Request) 
 		return plan, err
 	}
 	defer node.Close()
-	ctx, cancel := context.WithTimeout(ctx, configCheckTimeout)
+	ctx, cancel := o.Prober.WithTimeout(ctx, probe.Config)
 	defer cancel()
 	b, err := node.BootInfo(ctx)
 	if err != nil {

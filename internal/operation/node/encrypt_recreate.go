@@ -11,6 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -38,7 +39,7 @@ func (o *Operations) recreateVolumes(ctx context.Context, run *workflow.Run, req
 			return encryptStateKey.Set(ctx, run, progress)
 		}
 		if slices.Contains(progress.VolumesToRecreate, stateVolume) && plan.configSource != "" {
-			if err := o.issueConfigCode(ctx, run, req.Server, plan.configSource); err != nil {
+			if err := o.issueConfigCode(ctx, run, req, plan.configSource); err != nil {
 				return err
 			}
 		}
@@ -50,15 +51,15 @@ func (o *Operations) recreateVolumes(ctx context.Context, run *workflow.Run, req
 }
 
 // issueConfigCode writes a new one-time code to the node, so that it can fetch its machine config again.
-func (o *Operations) issueConfigCode(ctx context.Context, run *workflow.Run, s fleet.Server, source string) error {
-	code := rand.Text()
+func (o *Operations) issueConfigCode(ctx context.Context, run *workflow.Run, req operation.Request, source string) error {
+	s, code := req.Server, rand.Text()
 	if _, err := o.Store.CreateConfigCode(ctx, store.ConfigCode{
 		ServerID: s.ID, OperationID: run.ID(), CodeHash: operation.HashConfigCode(code), UUID: s.NodeUUID(), NoCode: !strings.Contains(source, "${code}"),
 		CreatedAt: o.Now(), ExpiresAt: o.Now().Add(operation.ConfigFetchWindow),
 	}); err != nil {
 		return err
 	}
-	return o.WithNode(ctx, s, func(ctx context.Context, node *talos.Node) error {
+	return o.ChangeNode(ctx, &req.Cluster, s, func(ctx context.Context, node *talos.Node) error {
 		return node.WriteConfigCode(ctx, code)
 	})
 }
@@ -86,16 +87,16 @@ func (o *Operations) deleteVolumes(ctx context.Context, run *workflow.Run, req o
 		return err
 	}
 	run.Log(ctx, "Talos is deleting %s", strings.Join(volumes, " and "))
-	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return node.Reset(ctx, reset) })
+	err = o.Prober.Write(ctx, func(ctx context.Context) error { return node.Reset(ctx, reset) })
 	if running != nil && talos.IsRejectedByNode(err) { // refused: unstage, or the next boot would not find the disks as configured
-		return cmp.Or(talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return node.ApplyConfig(ctx, running, talos.ApplyNow) }), err)
+		return cmp.Or(o.Prober.Write(ctx, func(ctx context.Context) error { return node.ApplyConfig(ctx, running, talos.ApplyNow) }), err)
 	}
 	return err
 }
 
 // stageEncryption stages the new disk encryption for the node's next boot, and returns the running config.
 func (o *Operations) stageEncryption(ctx context.Context, req operation.Request, node *talos.Node) (running []byte, err error) {
-	ctx, cancel := context.WithTimeout(ctx, configCheckTimeout)
+	ctx, cancel := o.Prober.WithTimeout(ctx, probe.Config)
 	defer cancel()
 	version, err := node.Version(ctx)
 	if err != nil {
@@ -153,7 +154,7 @@ func (o *Operations) redeliverConfig(ctx context.Context, run *workflow.Run, req
 	what := "to stop its services"
 	if bootErr != nil {
 		what = "to request its machine config"
-		if probe := o.ProbeTalos(ctx, s); probe.Err == nil && !probe.Configured {
+		if probe := o.Prober.Talos(ctx, s); probe.Err == nil && !probe.Configured {
 			if o.Now().Sub(progress.PushedAt) > o.PacedTimeout(leaveMaintenanceTimeout) {
 				if err := o.pushConfigInMaintenance(ctx, run, req, probe.Fingerprint); err != nil {
 					return err
@@ -188,7 +189,7 @@ func (o *Operations) pushConfigInMaintenance(ctx context.Context, run *workflow.
 	}
 	defer node.Close()
 	var facts fleet.Facts
-	if err := talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
+	if err := o.Prober.Query(ctx, func(ctx context.Context) (err error) {
 		facts, err = node.Facts(ctx)
 		return err
 	}); err != nil {
@@ -205,7 +206,7 @@ func (o *Operations) pushConfigInMaintenance(ctx context.Context, run *workflow.
 	if err != nil {
 		return err
 	}
-	return talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
+	return o.Prober.Write(ctx, func(ctx context.Context) error {
 		reply, err := node.ApplyAuto(ctx, rendered.YAML)
 		if err == nil {
 			run.Log(ctx, "sent the machine config to %s in maintenance mode: %s", req.Server.Name, reply)

@@ -40,7 +40,7 @@ func (o *Operations) forfeitEtcdLeadership(ctx context.Context, run *workflow.Ru
 		return run.NotNeeded(nil)
 	}
 	to := ""
-	err := o.WithNode(ctx, req.Server, func(ctx context.Context, node *talos.Node) (err error) {
+	err := o.ChangeNode(ctx, &req.Cluster, req.Server, func(ctx context.Context, node *talos.Node) (err error) {
 		to, err = node.ForfeitEtcdLeadership(ctx)
 		return err
 	})

@@ -7,6 +7,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 )
 
 // checkNotInUse refuses to destroy a server that may be in use although the records say otherwise.
@@ -17,12 +18,12 @@ func (o *Operations) checkNotInUse(ctx context.Context, req operation.Request, o
 			return err
 		}
 	}
-	if req.Actor != operation.PoolActor || own.gone || !o.PresentsCertificate(ctx, s) || o.IsDeletedAtProvider(ctx, s) {
+	if req.Actor != operation.PoolActor || own.gone || o.Prober.Talos(ctx, s).Err != nil || o.IsDeletedAtProvider(ctx, s) {
 		return nil
 	}
 	if hasJoined := s.State == fleet.Ready || s.State == fleet.Unhealthy || own.order.State == fleet.OrderJoined; !hasJoined {
 		// A failed install leaves Talos in maintenance mode, or with this cluster's CA.
-		if !o.ProbeTalos(ctx, s).Configured || !o.InspectNode(ctx, &req.Cluster, s).OtherCluster {
+		if !o.Prober.Talos(ctx, s).Configured || !o.InspectNode(ctx, &req.Cluster, s).OtherCluster {
 			return nil
 		}
 	}
@@ -38,7 +39,7 @@ func (o *Operations) checkNoUnrecordedNode(ctx context.Context, s fleet.Server) 
 	if err != nil {
 		return err
 	}
-	isConfigured, isNode := o.ProbeTalos(ctx, s).Configured, make([]bool, len(clusters))
+	isConfigured, isNode := o.Prober.Talos(ctx, s).Configured, make([]bool, len(clusters))
 	operation.ForEachParallel(len(clusters), func(i int) {
 		if isNode[i] = o.isReadyIn(ctx, clusters[i], s); !isNode[i] && isConfigured {
 			_, err := o.IdentifyNode(ctx, &clusters[i], s)
@@ -56,7 +57,7 @@ func (o *Operations) checkNoUnrecordedNode(ctx context.Context, s fleet.Server) 
 
 // isReadyIn reports whether a cluster has a Ready node with the server's address.
 func (o *Operations) isReadyIn(ctx context.Context, c fleet.Cluster, s fleet.Server) bool {
-	ctx, cancel := context.WithTimeout(ctx, operation.ProbeTimeout)
+	ctx, cancel := o.Prober.WithTimeout(ctx, probe.Query)
 	defer cancel()
 	k, err := o.Kubernetes(ctx, c.ID)
 	if err != nil {

@@ -41,7 +41,7 @@ func (o *Operations) waitForComponents(ctx context.Context, run *workflow.Run, r
 		return o.Wait(strings.Join(state.Components, ", ")+" on "+req.Server.Name+" to restart", servicePollInterval)
 	}
 	why := ""
-	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
+	err = o.Prober.Query(ctx, func(ctx context.Context) (err error) {
 		why, err = o.ComponentsPendingReason(ctx, req.Cluster, req.Server, state.Components)
 		return err
 	})

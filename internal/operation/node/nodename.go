@@ -7,7 +7,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/rollout"
-	"github.com/talos-manager/talos-manager/internal/remote/talos"
 )
 
 // checkNodeName refuses to drain a node whose Kubernetes name differs from the records. The drain would empty a stale node
@@ -22,7 +21,7 @@ func (o *Operations) checkNodeName(ctx context.Context, req operation.Request) e
 	}
 	defer node.Close()
 	name := ""
-	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
+	err = o.Prober.Query(ctx, func(ctx context.Context) (err error) {
 		name, err = node.KubernetesNodeName(ctx)
 		return err
 	})

@@ -126,7 +126,7 @@ func (o *Operations) sendReboot(ctx context.Context, run *workflow.Run, s fleet.
 		if err := o.RecordRestart(run, s.Provider, operation.TalosReboot, ""); err != nil {
 			return err
 		}
-		return talos.WithProbeTimeout(ctx, node.Reboot)
+		return o.Prober.Write(ctx, node.Reboot)
 	}
 
 	_, driver, err := o.ServerAndDriver(ctx, run)

@@ -100,7 +100,7 @@ func (o *Operations) removeStuckMember(ctx context.Context, run *workflow.Run, r
 func (o *Operations) wipeEtcd(ctx context.Context, run *workflow.Run, req operation.Request) error {
 	return o.requestShutdownOnce(ctx, run, req, false, func() error {
 		wipe := func(ctx context.Context, node *talos.Node) error { return node.WipeEtcd(ctx) }
-		if err := o.WithNode(ctx, req.Server, wipe); err != nil {
+		if err := o.ChangeNode(ctx, &req.Cluster, req.Server, wipe); err != nil {
 			return err
 		}
 		run.Log(ctx, "asked Talos to delete the etcd data and reboot")

@@ -81,7 +81,7 @@ func (o *Operations) checkWipe(ctx context.Context, req operation.Request, unrea
 	}
 
 	s := req.Server
-	switch machine := o.identifyInMaintenance(ctx, s, o.ProbeTalos(ctx, s), preResetState{}); {
+	switch machine := o.identifyInMaintenance(ctx, s, o.Prober.Talos(ctx, s), preResetState{}); {
 	case machine == matchNone && o.isAlreadyWiped(ctx, req):
 		return nil
 	case machine == matchNone:

@@ -12,6 +12,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/etcd"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
@@ -57,10 +58,10 @@ func (o *Operations) isOwnConfigURL(source string) bool {
 
 // inferWipeFromClosedPort waits until the server has been up without an API for so long that it cannot have a machine config. It
 // counts probes rather than time, because the server was not observed while the manager was down.
-func (o *Operations) inferWipeFromClosedPort(ctx context.Context, run *workflow.Run, req operation.Request, probe operation.TalosProbe, before preResetState) error {
+func (o *Operations) inferWipeFromClosedPort(ctx context.Context, run *workflow.Run, req operation.Request, handshake probe.Handshake, before preResetState) error {
 	s, previous := req.Server, before.RefusedProbes
 	before.RefusedProbes = 0
-	if errors.Is(probe.Err, syscall.ECONNREFUSED) {
+	if errors.Is(handshake.Err, syscall.ECONNREFUSED) {
 		before.RefusedProbes = previous + 1
 	}
 
@@ -87,7 +88,7 @@ func (o *Operations) inferWipeFromClosedPort(ctx context.Context, run *workflow.
 // wipeUnconfirmedReason explains why the machine that refuses connections at the server's address may not be its wiped Talos, or returns "".
 func (o *Operations) wipeUnconfirmedReason(ctx context.Context, req operation.Request) string {
 	s := req.Server
-	if o.AnswersSSH(ctx, s) {
+	if o.Prober.SSH(ctx, s) == nil {
 		return "SSH responds at " + s.Address() + ", but Talos has no SSH"
 	}
 	if power, err := o.queryPower(ctx, s); err != nil || power == fleet.PowerOff {

@@ -6,7 +6,6 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
-	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
@@ -47,7 +46,7 @@ func (o *Operations) resetNode(ctx context.Context, run *workflow.Run) error {
 			return err
 		}
 
-		if err := talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return node.Reset(ctx, p.ResetOptions) }); err != nil {
+		if err := o.Prober.Write(ctx, func(ctx context.Context) error { return node.Reset(ctx, p.ResetOptions) }); err != nil {
 			return err
 		}
 		run.Log(ctx, "%s", p)

@@ -39,7 +39,7 @@ type preResetState struct {
 // recordPreResetState records what is needed to verify the reset afterwards.
 func (o *Operations) recordPreResetState(ctx context.Context, run *workflow.Run, req operation.Request, node *talos.Node, p wipePlan) error {
 	var id talos.Identity
-	_ = talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) { // without an answer, the records identify the server
+	_ = o.Prober.Query(ctx, func(ctx context.Context) (err error) { // without an answer, the records identify the server
 		id, err = node.Identity(ctx)
 		return err
 	})
@@ -169,7 +169,7 @@ func (o *Operations) waitUntilWiped(ctx context.Context, run *workflow.Run, req 
 		return err
 	}
 
-	what, probe := "to come back without a machine config", o.ProbeTalos(ctx, s)
+	what, probe := "to come back without a machine config", o.Prober.Talos(ctx, s)
 	switch machine := o.identifyInMaintenance(ctx, s, probe, before); {
 	case machine == matchSameServer, machine == matchUnknown && !hasKnownIdentity(s, before):
 		run.Log(ctx, "%s is wiped: Talos is in maintenance mode", s.Name)

@@ -205,7 +205,7 @@ func (o *Operations) checkEtcdSurvivesRollback(ctx context.Context, req operatio
 	}
 	var status talos.EtcdStatus
 	_, err := o.bindNodeCall(s, func(ctx context.Context, node *talos.Node) (string, error) {
-		return "", talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
+		return "", o.Prober.Query(ctx, func(ctx context.Context) (err error) {
 			status, err = node.EtcdStatus(ctx)
 			return err
 		})

@@ -86,8 +86,13 @@ func (o *Operations) divertTrafficWithoutDrain(ctx context.Context, run *workflo
 	if o.needsDrain(req) || req.Server.State != fleet.Ready || req.Cluster.BootstrappedAt.IsZero() {
 		return nil
 	}
-	err := o.tryKubernetes(ctx, req.Cluster.ID, func(ctx context.Context, k *kube.Cluster) error {
-		return o.divertTraffic(ctx, run, k, req.Server.Hostname())
+	err := o.tryKubernetes(ctx, req.Cluster.ID, func(queryCtx context.Context, k *kube.Cluster) error {
+		if traffic, err := k.BalancedTraffic(queryCtx); err != nil || traffic.Services == 0 {
+			return err
+		}
+		return o.Prober.Write(ctx, func(ctx context.Context) error {
+			return o.divertTraffic(ctx, run, k, req.Server.Hostname())
+		})
 	})
 	if _, isPause := errors.AsType[*workflow.Pause](err); err == nil || isPause {
 		return err
@@ -101,11 +106,11 @@ func (o *Operations) restoreTraffic(ctx context.Context, run *workflow.Run) {
 	if state, err := downtimeKey.Get(run); err != nil || state.Traffic.SeenAt.IsZero() {
 		return
 	}
-	err := o.tryKubernetes(ctx, run.Operation().ClusterID, func(ctx context.Context, k *kube.Cluster) error {
-		nodes, err := k.Nodes(ctx)
+	err := o.tryKubernetes(ctx, run.Operation().ClusterID, func(queryCtx context.Context, k *kube.Cluster) error {
+		nodes, err := k.Nodes(queryCtx)
 		for _, n := range nodes {
 			if n.ExcludedByOperation() == run.ID() && !n.Unschedulable {
-				return k.IncludeFor(ctx, n.Name, run.ID())
+				return o.Prober.Write(ctx, func(ctx context.Context) error { return k.IncludeFor(ctx, n.Name, run.ID()) })
 			}
 		}
 		return err
@@ -119,7 +124,7 @@ func (o *Operations) restoreTraffic(ctx context.Context, run *workflow.Run) {
 func (o *Operations) tryKubernetes(
 	ctx context.Context, clusterID string, do func(context.Context, *kube.Cluster) error,
 ) error {
-	return talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
+	return o.Prober.Query(ctx, func(ctx context.Context) error {
 		k, err := o.Kubernetes(ctx, clusterID)
 		if err != nil {
 			return err

@@ -87,7 +87,7 @@ func (o *Operations) shutDown(ctx context.Context, run *workflow.Run, req operat
 		}
 		defer node.Close()
 		run.Log(ctx, "requested a shutdown from Talos")
-		return talos.WithProbeTimeout(ctx, node.Shutdown)
+		return o.Prober.Write(ctx, node.Shutdown)
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/manage/patches"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -66,7 +67,10 @@ func (o *Operations) recordTrialStart(ctx context.Context, run *workflow.Run, re
 	if err != nil {
 		return err
 	}
-	trial := operation.Trial{Until: o.Now().Add(o.Paced(talos.TryTimeout)), OperationID: run.ID(), ChangesNetwork: !plan.Diff.NetworkChanges().Empty()}
+	trial := operation.Trial{
+		Until: o.Now().Add(o.PacedTimeout(talos.TryTimeout)), OperationID: run.ID(),
+		ChangesNetwork: !plan.Diff.NetworkChanges().Empty(),
+	}
 	if t.Text != "" {
 		layer := t.Layer
 		if layer.Scope == fleet.ScopeServer {
@@ -103,7 +107,7 @@ func (o *Operations) finishTrial(ctx context.Context, run *workflow.Run, choose 
 		return err
 	}
 	defer node.Close()
-	callCtx, cancel := context.WithTimeout(ctx, configCheckTimeout)
+	callCtx, cancel := o.Prober.WithTimeout(ctx, probe.Config)
 	defer cancel()
 
 	running, before, err := node.MachineConfigs(callCtx)

@@ -163,7 +163,7 @@ func (o *Operations) waitForInstaller(ctx context.Context, run *workflow.Run, re
 
 func (o *Operations) isInstallerRunning(ctx context.Context, s fleet.Server) (busy bool, err error) {
 	_, err = o.bindNodeCall(s, func(ctx context.Context, node *talos.Node) (string, error) {
-		return "", talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
+		return "", o.Prober.Query(ctx, func(ctx context.Context) (err error) {
 			busy, err = node.IsInstalling(ctx)
 			return err
 		})
@@ -221,7 +221,7 @@ func (o *Operations) rebootIntoUpgrade(ctx context.Context, run *workflow.Run, r
 			return err
 		}
 		_, err := o.bindNodeCall(req.Server, func(ctx context.Context, node *talos.Node) (string, error) {
-			return "", talos.WithProbeTimeout(ctx, node.RebootCold)
+			return "", o.Prober.Write(ctx, node.RebootCold)
 		})(ctx)
 		return err
 	})

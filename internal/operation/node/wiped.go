@@ -9,6 +9,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -27,12 +28,12 @@ const (
 )
 
 // identifyInMaintenance compares a machine in maintenance mode with the server. Any machine may have taken over the address.
-func (o *Operations) identifyInMaintenance(ctx context.Context, s fleet.Server, probe operation.TalosProbe, before preResetState) maintenanceMatch {
-	if probe.Err != nil || probe.Configured {
+func (o *Operations) identifyInMaintenance(ctx context.Context, s fleet.Server, handshake probe.Handshake, before preResetState) maintenanceMatch {
+	if handshake.Err != nil || handshake.Configured {
 		return matchNone
 	}
 	var identity talos.Identity
-	err := o.WithMaintenanceNode(ctx, s, probe.Fingerprint, func(ctx context.Context, node *talos.Node) (err error) {
+	err := o.WithMaintenanceNode(ctx, s, handshake.Fingerprint, func(ctx context.Context, node *talos.Node) (err error) {
 		identity, err = node.Identity(ctx)
 		return err
 	})
@@ -70,7 +71,7 @@ func (o *Operations) isAlreadyWiped(ctx context.Context, req operation.Request) 
 	if hasCustomWipe(req) {
 		return false
 	}
-	probe := o.ProbeTalos(ctx, req.Server)
+	probe := o.Prober.Talos(ctx, req.Server)
 	return o.WaitsForConfig(ctx, req.Server, probe) || o.identifyInMaintenance(ctx, req.Server, probe, preResetState{}) == matchSameServer
 }
 
@@ -110,7 +111,7 @@ func (o *Operations) resetUnlessWiped(ctx context.Context, run *workflow.Run, re
 
 	s := req.Server
 	run.Log(ctx, "Talos on %s has no machine config: no reset is needed", s.Name)
-	probe := o.ProbeTalos(ctx, s)
+	probe := o.Prober.Talos(ctx, s)
 	if probe.Err != nil { // it is not in maintenance mode, so the next step must see its port stay closed
 		return preResetKey.Set(ctx, run, preResetState{ConfigHost: urlHost(o.URL)})
 	}

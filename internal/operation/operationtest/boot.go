@@ -22,7 +22,7 @@ func (l *Lab) BootNodes(t *testing.T, names ...string) {
 	for _, name := range names {
 		l.retry(t, name+" to take its config", func(ctx context.Context) error {
 			err := l.pushConfig(ctx, l.Server(t, name))
-			if err != nil && l.Ops.ProbeTalos(ctx, l.Server(t, name)).Configured {
+			if err != nil && l.Ops.Prober.Talos(ctx, l.Server(t, name)).Configured {
 				return nil // on a busy machine, the node may take its config although the call fails
 			}
 			return err
@@ -48,7 +48,7 @@ func (l *Lab) BootNodes(t *testing.T, names ...string) {
 func (l *Lab) retry(t *testing.T, what string, f func(context.Context) error) {
 	t.Helper()
 	for attempt := 1; ; attempt++ {
-		err := talos.WithProbeTimeout(t.Context(), f)
+		err := l.Ops.Prober.Query(t.Context(), f)
 		if err == nil {
 			return
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 	"github.com/talos-manager/talos-manager/internal/operation/health"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/remote/kube"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
@@ -60,13 +61,16 @@ func (r *Reconciler) reconcileClusterNodes(ctx context.Context, clusterID string
 	return err
 }
 
+// updateTimeout limits the calls to a cluster in one round, besides the wait for silent nodes.
+const updateTimeout = probe.Limit(15 * time.Second)
+
 func (r *Reconciler) updateNodes(ctx context.Context, clusterID string, why trigger) error {
 	c, err := r.Store.Cluster(ctx, clusterID) // the previous run may have changed its health
 	if err != nil {
 		return err
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, 15*time.Second+silenceTimeout)
+	ctx, cancel := context.WithTimeout(ctx, r.Operations.Prober.Timeout(updateTimeout)+silenceTimeout)
 	defer cancel()
 	servers, err := r.Store.Servers(ctx, store.ServerFilter{
 		ClusterID: c.ID, IncludeMissing: true, WithoutFacts: true,

@@ -10,8 +10,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/base/panics"
 	"github.com/talos-manager/talos-manager/internal/base/wait"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/remote/kube"
-	"github.com/talos-manager/talos-manager/internal/remote/talos"
 )
 
 const (
@@ -19,7 +19,6 @@ const (
 	// example for a new certificate.
 	silenceTimeout    = 11 * time.Second
 	probeInterval     = time.Second
-	probeTimeout      = 2 * time.Second
 	maxParallelProbes = 64
 )
 
@@ -47,7 +46,7 @@ func (r *Reconciler) silentServers(ctx context.Context, k *kube.Cluster, servers
 // silentServersWithoutAPI is like silentServers, for when Kubernetes does not answer. If no Talos answers either, it returns
 // none, because we may be cut off ourselves.
 func (r *Reconciler) silentServersWithoutAPI(ctx context.Context, servers []fleet.Server) map[string]error {
-	ctx, cancel := context.WithTimeout(ctx, silenceTimeout+4*probeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, silenceTimeout+4*r.Operations.Prober.Timeout(probe.Ping))
 	defer cancel()
 	if _, answered := r.probeAll(ctx, servers, func() time.Time { return time.Time{} }); answered == 0 { // one attempt each
 		return nil
@@ -137,14 +136,9 @@ func (r *Reconciler) setAnswered(serverID string, answers bool) {
 
 // pingTalos returns an error unless a configured Talos answers at the server's address.
 func (r *Reconciler) pingTalos(ctx context.Context, s fleet.Server) error {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
-	_, configured, err := talos.FetchFingerprint(ctx, s.Address(), r.Operations.Dial)
-	switch {
-	case configured:
-		return nil
-	case err == nil:
+	handshake := r.Operations.Prober.Ping(ctx, s.Address())
+	if handshake.Err == nil && !handshake.Configured {
 		return errors.New("it is in maintenance mode, without its config")
 	}
-	return err
+	return handshake.Err
 }

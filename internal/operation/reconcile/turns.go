@@ -5,14 +5,14 @@ import (
 	"sync"
 	"time"
 
-	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 )
 
 const maxTurns = 4 // at the same time
 
 // maxTurn limits how long an unreachable cluster delays others. It exceeds the timeout of a probe, or checks that are
 // only short of CPU would let in even more of them.
-const maxTurn = operation.ProbeTimeout + time.Second
+const maxTurn = probe.Query + probe.Limit(time.Second)
 
 // takeTurn waits until a background check of a cluster may start, or ctx ends. Without turns, the handshakes with
 // 1,000 nodes use up each other's timeouts, and healthy nodes are reported as unreachable.
@@ -26,7 +26,7 @@ func (r *Reconciler) takeTurn(ctx context.Context) (end func()) {
 	select {
 	case r.turns <- struct{}{}:
 		end = sync.OnceFunc(func() { <-r.turns })
-		time.AfterFunc(maxTurn, end)
+		time.AfterFunc(r.Operations.Prober.Timeout(maxTurn), end)
 		return end
 	case <-ctx.Done():
 		return func() {}

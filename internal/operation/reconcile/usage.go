@@ -12,6 +12,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/base/wait"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/usage"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
@@ -20,7 +21,7 @@ import (
 const maxParallelSamples = 32
 
 // sampleTimeout is longer than that of a health check, because the samples of an overloaded node matter most.
-const sampleTimeout = 15 * time.Second
+const sampleTimeout = probe.Limit(15 * time.Second)
 
 // sampler records the usage of nodes. It keeps a connection to each, because a handshake costs more than a sample.
 // Health checks do not use these connections: they must find out whether a node accepts new ones.
@@ -159,7 +160,7 @@ func (s *sampler) sampleNode(ctx context.Context, c *fleet.Cluster, n *sampledNo
 			return sample, err
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, sampleTimeout)
+	ctx, cancel := s.Operations.Prober.WithTimeout(ctx, sampleTimeout)
 	defer cancel()
 	reading, err := n.conn.ReadUsage(ctx)
 	if !reading.At.IsZero() {

@@ -8,12 +8,13 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 )
 
 const (
-	previewTimeout  = 8 * time.Second // for one attempt on one node
+	previewTimeout  = probe.Limit(8 * time.Second) // for one attempt on one node
 	previewAttempts = 3
-	planTimeout     = 25 * time.Second // for all nodes; a step of a rollout has time for two plans
+	planTimeout     = probe.Limit(25 * time.Second) // for all nodes; a step of a rollout has time for two plans
 )
 
 // PlanNodes previews the operation on each selected node. It returns the nodes that need it, and the names of the unreachable ones.
@@ -54,13 +55,14 @@ func (c *Controller) previewNodes(ctx context.Context, req operation.Request, sp
 		return nil, err
 	}
 	servers = LeaderLast(req.Cluster, servers)
-	planCtx, cancel := context.WithTimeout(ctx, planTimeout)
+	planCtx, cancel := c.ops.Prober.WithTimeout(ctx, planTimeout)
 	defer cancel()
 
 	all := make([]PlannedNode, len(servers))
 	operation.ForEachParallel(len(all), func(i int) { all[i] = c.previewNode(planCtx, req, spec, servers[i]) })
 	if planCtx.Err() != nil { // nodes that never had their turn must not count as unreachable
-		tooSlow := fleet.Errorf(fleet.Unavailable, "querying the nodes of %s took more than %s", req.Cluster.Name, fleet.FormatDuration(planTimeout)).
+		tooSlow := fleet.Errorf(fleet.Unavailable, "querying the nodes of %s took more than %s", req.Cluster.Name,
+			fleet.FormatDuration(c.ops.Prober.Timeout(planTimeout))).
 			WithHint("check the manager's load and its connection to the nodes, then try again")
 		return nil, cmp.Or[error](ctx.Err(), tooSlow)
 	}
@@ -83,7 +85,7 @@ func (c *Controller) previewNodes(ctx context.Context, req operation.Request, sp
 }
 
 func (c *Controller) previewNode(ctx context.Context, req operation.Request, spec Spec, s fleet.Server) PlannedNode {
-	ctx, cancel := context.WithTimeout(ctx, previewTimeout)
+	ctx, cancel := c.ops.Prober.WithTimeout(ctx, previewTimeout)
 	defer cancel()
 	p := PlannedNode{Request: req.ForNode(spec.Verb.Kind, s, spec.Options(req.Options))}
 	if p.Change, p.err = spec.Preview(ctx, req.Options, p.Request); p.err != nil && ctx.Err() != nil {

@@ -52,7 +52,7 @@ type BalancedTraffic struct {
 
 // BalancedTraffic reads the Services that have a load balancer.
 func (c *Cluster) BalancedTraffic(ctx context.Context) (traffic BalancedTraffic, err error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	services, err := listAll[corev1.Service](ctx, c, "/api/v1/services")
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 
 // PodTrustedCAs returns the PEM CA certificates that pods in kube-system are given to verify the API server.
 func (c *Cluster) PodTrustedCAs(ctx context.Context) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	m, err := c.core.ConfigMaps(metav1.NamespaceSystem).Get(ctx, "kube-root-ca.crt", metav1.GetOptions{})
 	if err != nil {
@@ -27,7 +27,7 @@ const secretsVersionAnnotation = "talos.dev/secrets-version"
 
 // StaticPodSecretsVersions returns the certificate version of each ready static pod on a node, by component name.
 func (c *Cluster) StaticPodSecretsVersions(ctx context.Context, node string) (map[string]int, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	all, err := c.core.Pods(metav1.NamespaceSystem).List(ctx, metav1.ListOptions{LabelSelector: "tier=control-plane", FieldSelector: "spec.nodeName=" + node})
 	if err != nil {
@@ -45,7 +45,7 @@ func (c *Cluster) StaticPodSecretsVersions(ctx context.Context, node string) (ma
 
 // Heartbeat returns when a node's kubelet last renewed its lease, by the node's clock. It returns zero if it never did.
 func (c *Cluster) Heartbeat(ctx context.Context, node string) (time.Time, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	var lease struct {
 		Spec struct {
@@ -61,7 +61,7 @@ func (c *Cluster) Heartbeat(ctx context.Context, node string) (time.Time, error)
 
 // Heartbeats returns when each kubelet last renewed its lease, by its node's clock. Kubelets renew every ten seconds.
 func (c *Cluster) Heartbeats(ctx context.Context) (map[string]time.Time, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	out := map[string]time.Time{}
 	for next := ""; ; {

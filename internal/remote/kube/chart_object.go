@@ -40,7 +40,7 @@ func RefOf(manifest map[string]any, namespace string) fleet.ObjectRef {
 
 // ReadChartObject reads an object that may not exist. The error is fleet.NotFound if the cluster lacks its kind.
 func (c *Cluster) ReadChartObject(ctx context.Context, ref fleet.ObjectRef) (ChartObject, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	if len(rest.IsValidPathSegmentName(ref.Name))+len(rest.IsValidPathSegmentName(ref.Namespace)) > 0 {
 		return ChartObject{}, fleet.Errorf(fleet.Invalid, "%q is not a valid object name", ref.String())
@@ -129,7 +129,7 @@ func (o ChartObject) Apply(ctx context.Context, owner string, manifest map[strin
 func (o ChartObject) patch(
 	ctx context.Context, owner string, manifest map[string]any, dryRun ...string,
 ) (map[string]any, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, o.cluster.timeout)
 	defer cancel()
 	wanted := (&unstructured.Unstructured{Object: manifest}).DeepCopy()
 	wanted.SetNamespace(o.Namespace)
@@ -154,14 +154,14 @@ func (o ChartObject) patch(
 
 // Delete deletes the object, unless it was replaced after it was read.
 func (o ChartObject) Delete(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, o.cluster.timeout)
 	defer cancel()
 	return o.cluster.deleteObject(ctx, o.path(), o.String(), o.live.GetUID())
 }
 
 // DefaultStorageClasses returns the names of the classes that are marked as the default.
 func (c *Cluster) DefaultStorageClasses(ctx context.Context) (names []string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	classes, err := listAll[storagev1.StorageClass](ctx, c, "/apis/storage.k8s.io/v1/storageclasses")
 	for _, class := range classes {

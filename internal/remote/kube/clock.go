@@ -11,7 +11,7 @@ import (
 // ClockOffset returns how far the API server's clock is ahead of ours, to about a second. It reads the Date header, which a
 // refusal has too. Talos' own call for the time fails without a time server, which is just when a clock is wrong.
 func (c *Cluster) ClockOffset(ctx context.Context) (time.Duration, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, c.host+"/version", nil)
 	if err != nil {

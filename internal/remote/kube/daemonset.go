@@ -35,7 +35,7 @@ type daemonSet struct {
 // UpdateDaemonSetImage sets the image of a DaemonSet's container and returns the number of nodes that do not run it yet. It is
 // idempotent, and returns 0 if the DaemonSet does not exist.
 func (c *Cluster) UpdateDaemonSetImage(ctx context.Context, namespace, name, container, image string) (pending int, err error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	path := []string{"apis", "apps", "v1", "namespaces", namespace, "daemonsets", name}
 	data, err := doRaw(ctx, c.core.RESTClient().Get().AbsPath(path...))

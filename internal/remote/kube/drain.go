@@ -38,7 +38,7 @@ func (p DrainPod) String() string { return p.Namespace + "/" + p.Name }
 // PodsToEvict lists the pods that a drain of the node would have to evict, and predicts which are blocked. If dryRun is set, it
 // also tries each eviction as a dry run, which changes nothing.
 func (c *Cluster) PodsToEvict(ctx context.Context, node string, dryRun bool) ([]DrainPod, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	pods, err := c.listDrainablePods(ctx, node)
 	if err != nil || len(pods) == 0 {
@@ -104,7 +104,7 @@ func needsEviction(p *corev1.Pod) bool {
 // Evict requests the eviction of a pod. blockReason explains a refusal, usually by a disruption budget. A pod that is already
 // gone is not an error.
 func (c *Cluster) Evict(ctx context.Context, pod DrainPod) (blockReason string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	return c.evict(ctx, pod, false)
 }
@@ -153,7 +153,7 @@ func budgetRefusalMessage(err error) string {
 // UnusedAttachedVolumes lists the volumes that are attached to a node but no longer used by its pods. If the node goes down with
 // them, other nodes cannot attach them for a long time.
 func (c *Cluster) UnusedAttachedVolumes(ctx context.Context, node string) ([]string, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	l, err := c.storage.VolumeAttachments().List(ctx, metav1.ListOptions{})
 	if err != nil {

@@ -19,7 +19,7 @@ type DrainSnapshot struct {
 // DrainSnapshot lists all pods, disruption budgets, nodes and volumes.
 func (c *Cluster) DrainSnapshot(ctx context.Context) (*DrainSnapshot, error) {
 	s := &DrainSnapshot{pods: map[string][]corev1.Pod{}, volumes: map[string]*corev1.PersistentVolume{}}
-	err := eachPage(ctx, c.core.Pods(metav1.NamespaceAll).List, func(l *corev1.PodList) {
+	err := eachPage(ctx, c.timeout, c.core.Pods(metav1.NamespaceAll).List, func(l *corev1.PodList) {
 		for _, p := range l.Items {
 			if p.Spec.NodeName != "" && needsEviction(&p) {
 				s.pods[p.Spec.NodeName] = append(s.pods[p.Spec.NodeName], p)
@@ -30,7 +30,7 @@ func (c *Cluster) DrainSnapshot(ctx context.Context) (*DrainSnapshot, error) {
 		return nil, c.wrapError(ctx, err, "list the pods")
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	budgets, err := c.policy.PodDisruptionBudgets(metav1.NamespaceAll).List(ctx, metav1.ListOptions{})
 	if err != nil {

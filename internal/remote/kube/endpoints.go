@@ -20,6 +20,7 @@ type apiEndpoints struct {
 	dial      Dial
 	tlsConfig *tls.Config
 	fallbacks []string // host:port
+	timeout   time.Duration
 }
 
 // headStart is how long one address is tried alone before the next is dialed too.
@@ -34,7 +35,7 @@ func (e *apiEndpoints) dialFirst(ctx context.Context, network, addr string) (net
 		conn *tls.Conn
 		err  error
 	}
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, e.timeout)
 	defer cancel()
 	all := append([]string{addr}, e.fallbacks...)
 	results := make(chan opened)

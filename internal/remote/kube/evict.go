@@ -83,7 +83,7 @@ func (c *Cluster) listReadyReplicas(ctx context.Context, namespace string, owner
 	if plural == "" {
 		return nil, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	// Use the REST client, to avoid linking the apps client for this one call.
 	data, err := doRaw(ctx, c.core.RESTClient().Get().AbsPath("apis", owner.APIVersion, "namespaces", namespace, plural, owner.Name))

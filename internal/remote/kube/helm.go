@@ -28,7 +28,7 @@ const (
 func (c *Cluster) findHelmUses(ctx context.Context, removed []Removal) (all []RemovedAPIUse, err error) {
 	for _, list := range []func(context.Context, metav1.ListOptions) (releases [][]byte, continueToken string, err error){c.listHelmSecrets, c.listHelmConfigMaps} {
 		for page := (metav1.ListOptions{LabelSelector: helmReleaseSelector, Limit: helmPageSize}); ; {
-			callCtx, cancel := context.WithTimeout(ctx, callTimeout)
+			callCtx, cancel := context.WithTimeout(ctx, c.timeout)
 			releases, continueToken, err := list(callCtx, page)
 			cancel()
 			if err != nil {

@@ -28,13 +28,10 @@ import (
 // fieldManager identifies our changes in an object's managed fields.
 const fieldManager = "talos-manager"
 
-// callTimeout limits each API call. An API server without etcd quorum holds requests for a minute, which is longer than an
-// operation's time slice.
-const callTimeout = 10 * time.Second
-
 // Cluster is a client for the API of one Kubernetes cluster. It is safe for concurrent use. The caller must close it.
 type Cluster struct {
 	host         string
+	timeout      time.Duration // of each API call
 	core         *core.CoreV1Client
 	certificates *certificates.CertificatesV1Client
 	policy       *policy.PolicyV1Client
@@ -45,6 +42,12 @@ type Cluster struct {
 // Open returns a client for the kubeconfig's current context, without connecting yet. A nil dial uses the default dialer.
 // fallbacks are other host:port addresses of the same API, tried when the kubeconfig's address does not answer at once.
 func Open(kubeconfig []byte, dial Dial, fallbacks ...string) (*Cluster, error) {
+	return OpenWithTimeout(kubeconfig, dial, 10*time.Second, fallbacks...)
+}
+
+// OpenWithTimeout is like Open, with another limit for each API call than 10 s. An API server without etcd quorum
+// holds requests for a minute, which is longer than an operation's time slice.
+func OpenWithTimeout(kubeconfig []byte, dial Dial, timeout time.Duration, fallbacks ...string) (*Cluster, error) {
 	config, err := clientcmd.RESTConfigFromKubeConfig(kubeconfig)
 	if err != nil {
 		return nil, fleet.Errorf(fleet.Invalid, "read kubeconfig: %w", err)
@@ -55,7 +58,7 @@ func Open(kubeconfig []byte, dial Dial, fallbacks ...string) (*Cluster, error) {
 	config.UserAgent = fieldManager
 	config.WarningHandler = rest.NoWarnings{} // the default one writes to stderr
 	config.QPS, config.Burst = 50, 100
-	return newCluster(config, dial, fallbacks)
+	return newCluster(config, dial, timeout, fallbacks)
 }
 
 // WithServer returns the kubeconfig with the server of every cluster set to url.
@@ -85,23 +88,23 @@ func validateConfig(config *rest.Config) error {
 }
 
 // newCluster builds its own transport, because client-go never frees a shared transport that has a dialer.
-func newCluster(config *rest.Config, dial Dial, fallbacks []string) (*Cluster, error) {
+func newCluster(config *rest.Config, dial Dial, timeout time.Duration, fallbacks []string) (*Cluster, error) {
 	tlsConfig, err := rest.TLSConfigFor(config)
 	if err != nil {
 		return nil, fleet.Errorf(fleet.Invalid, "kubeconfig of %s: %w", config.Host, err)
 	}
 	t := &http.Transport{
 		TLSClientConfig: tlsConfig, DialContext: dial, ForceAttemptHTTP2: true,
-		TLSHandshakeTimeout: callTimeout, IdleConnTimeout: 90 * time.Second, MaxIdleConnsPerHost: 4,
-		HTTP2: &http.HTTP2Config{SendPingTimeout: 5 * time.Second, PingTimeout: 5 * time.Second},
+		TLSHandshakeTimeout: timeout, IdleConnTimeout: 90 * time.Second, MaxIdleConnsPerHost: 4,
+		HTTP2: &http.HTTP2Config{SendPingTimeout: timeout / 2, PingTimeout: timeout / 2},
 	}
 
 	if dial == nil {
 		t.Proxy = http.ProxyFromEnvironment
-		t.DialContext = (&net.Dialer{Timeout: callTimeout, KeepAlive: 30 * time.Second}).DialContext
+		t.DialContext = (&net.Dialer{Timeout: timeout, KeepAlive: 30 * time.Second}).DialContext
 	}
 	if len(fallbacks) > 0 {
-		t.DialTLSContext = (&apiEndpoints{t.DialContext, tlsConfig, fallbacks}).dialFirst
+		t.DialTLSContext = (&apiEndpoints{t.DialContext, tlsConfig, fallbacks, timeout}).dialFirst
 	}
 
 	wrapped, err := rest.HTTPWrappersForConfig(config, t)
@@ -112,7 +115,7 @@ func newCluster(config *rest.Config, dial Dial, fallbacks []string) (*Cluster, e
 	// Link only the API groups that we use: the full clientset adds 10 MB to the program.
 	client := &http.Client{Transport: wrapped}
 	config.RateLimiter = flowcontrol.NewTokenBucketRateLimiter(config.QPS, config.Burst) // shared by all groups
-	c := &Cluster{host: config.Host, transport: t}
+	c := &Cluster{host: config.Host, timeout: timeout, transport: t}
 	var errs [4]error
 	c.core, errs[0] = core.NewForConfigAndClient(config, client)
 	c.certificates, errs[1] = certificates.NewForConfigAndClient(config, client)
@@ -129,7 +132,7 @@ func (c *Cluster) Close() { c.transport.CloseIdleConnections() }
 
 // Version returns the API server's version, such as v1.36.3.
 func (c *Cluster) Version(ctx context.Context) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	data, err := c.core.RESTClient().Get().AbsPath("/version").DoRaw(ctx)
 	if err != nil {

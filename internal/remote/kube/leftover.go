@@ -36,7 +36,7 @@ type Leftover struct {
 
 // Leftovers returns the objects that Talos created and that are not in manifests. It skips objects that another owner has taken over.
 func (c *Cluster) Leftovers(ctx context.Context, manifests []map[string]any) (all []Leftover, err error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	var inventory corev1.ConfigMap
 	if err := c.getJSON(ctx, inventoryPath, "", &inventory); err != nil {
@@ -79,7 +79,7 @@ func (c *Cluster) Leftovers(ctx context.Context, manifests []map[string]any) (al
 
 // NotInInventory returns the manifests that Talos has not recorded as created. Before 1.13, Talos has no inventory.
 func (c *Cluster) NotInInventory(ctx context.Context, manifests []map[string]any) (_ []map[string]any, hasInventory bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	var inventory corev1.ConfigMap
 	if err = c.getJSON(ctx, inventoryPath, "", &inventory); fleet.KindOf(err) == fleet.NotFound {
@@ -203,7 +203,7 @@ func (l Leftover) deletes(other metav1.ObjectMeta) bool {
 
 // DeleteLeftover deletes the object, unless it was recreated since it was read, and removes it from Talos' inventory.
 func (c *Cluster) DeleteLeftover(ctx context.Context, l Leftover) error {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	if err := c.deleteObject(ctx, l.path, l.Object, l.object.GetUID()); err != nil {
 		return err

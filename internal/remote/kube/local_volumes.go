@@ -10,7 +10,7 @@ import (
 // LocalVolumes returns the claims whose persistent volumes lie on the disk of a node, as "namespace/claim" by the node's name.
 // It cannot see storage that keeps its own record of where data is, such as Longhorn or Ceph.
 func (c *Cluster) LocalVolumes(ctx context.Context) (map[string][]string, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	volumes, err := listAll[corev1.PersistentVolume](ctx, c, "/api/v1/persistentvolumes")
 	if err != nil {

@@ -46,7 +46,7 @@ type ApplyOptions struct {
 // object that another tool has changed is skipped as a whole, because a mix of two versions may not work. The drift's
 // lines omit the values of Secrets.
 func (c *Cluster) ApplyManifest(ctx context.Context, manifest map[string]any, opts ApplyOptions) (d Drift, err error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	o := (&unstructured.Unstructured{Object: manifest}).DeepCopy()
 	urlPath := ""
@@ -99,7 +99,7 @@ func (c *Cluster) ApplyManifest(ctx context.Context, manifest map[string]any, op
 
 // Exists reports whether the object of a manifest exists.
 func (c *Cluster) Exists(ctx context.Context, manifest map[string]any) (bool, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	urlPath, _, err := c.locateObject(ctx, &unstructured.Unstructured{Object: manifest})
 	if err == nil {

@@ -22,7 +22,7 @@ type Network struct {
 
 // Network reads the addresses of all nodes, and the CNIs that run. It lists no pods, so it can be called often.
 func (c *Cluster) Network(ctx context.Context) (n Network, err error) {
-	ctx, cancel := context.WithTimeout(ctx, 2*callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, 2*c.timeout)
 	defer cancel()
 	if err := c.readCNIs(ctx, &n); err != nil {
 		return Network{}, err

@@ -49,7 +49,7 @@ type Node struct {
 
 // Nodes lists all nodes, sorted by name.
 func (c *Cluster) Nodes(ctx context.Context) ([]Node, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	var all []Node
 	for page := (metav1.ListOptions{Limit: 500}); ; {
@@ -78,7 +78,7 @@ func (c *Cluster) Node(ctx context.Context, name string) (Node, error) {
 }
 
 func (c *Cluster) getNode(ctx context.Context, name string) (*corev1.Node, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	n, err := c.core.Nodes().Get(ctx, name, metav1.GetOptions{})
 	if err != nil {
@@ -89,7 +89,7 @@ func (c *Cluster) getNode(ctx context.Context, name string) (*corev1.Node, error
 
 // DeleteNode deletes the Node object, and succeeds if it is already gone. A running kubelet does not register again until it restarts.
 func (c *Cluster) DeleteNode(ctx context.Context, name string) error {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	err := c.core.Nodes().Delete(ctx, name, metav1.DeleteOptions{})
 	if err == nil {

@@ -29,7 +29,7 @@ const maxObjects = 500
 
 // Objects returns the objects that q selects. The error is fleet.NotFound if a named object does not exist.
 func (c *Cluster) Objects(ctx context.Context, q ObjectQuery) ([]map[string]any, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	version, kind := path.Dir(q.Kind), path.Base(q.Kind)
 	root := apiPath(version)
@@ -108,7 +108,7 @@ func (c *Cluster) getJSONPage(ctx context.Context, urlPath, selector, continueTo
 // UnreadyPods lists the pods that should run but are not Ready, as "namespace/name". It skips finished and terminating pods,
 // because others replace them.
 func (c *Cluster) UnreadyPods(ctx context.Context) (all []string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	for page := (metav1.ListOptions{Limit: maxObjects}); ; {
 		l, err := c.core.Pods("").List(ctx, page)

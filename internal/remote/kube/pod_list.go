@@ -38,7 +38,7 @@ type loadedNode struct {
 // ListPods reads all nodes and pods. Pods count as pending if they have been unschedulable since pendingBefore.
 func (c *Cluster) ListPods(ctx context.Context, pendingBefore time.Time) (*PodList, error) {
 	l := &PodList{nodes: map[string]*loadedNode{}}
-	err := eachPage(ctx, c.core.Nodes().List, func(page *corev1.NodeList) {
+	err := eachPage(ctx, c.timeout, c.core.Nodes().List, func(page *corev1.NodeList) {
 		for _, n := range page.Items {
 			n.ManagedFields, n.Status.Images = nil, nil // most of its size
 			l.nodes[n.Name] = &loadedNode{node: &n, allocatable: toResources(n.Status.Allocatable)}
@@ -47,7 +47,7 @@ func (c *Cluster) ListPods(ctx context.Context, pendingBefore time.Time) (*PodLi
 	if err != nil {
 		return nil, c.wrapError(ctx, err, "list nodes")
 	}
-	err = eachPage(ctx, c.core.Pods(metav1.NamespaceAll).List, func(page *corev1.PodList) {
+	err = eachPage(ctx, c.timeout, c.core.Pods(metav1.NamespaceAll).List, func(page *corev1.PodList) {
 		for i := range page.Items {
 			p := &page.Items[i]
 			if n := l.nodes[p.Spec.NodeName]; n != nil {
@@ -65,10 +65,10 @@ func (c *Cluster) ListPods(ctx context.Context, pendingBefore time.Time) (*PodLi
 
 // eachPage visits the pages of a list, and keeps none.
 func eachPage[L metav1.ListInterface](
-	ctx context.Context, list func(context.Context, metav1.ListOptions) (L, error), visit func(L),
+	ctx context.Context, timeout time.Duration, list func(context.Context, metav1.ListOptions) (L, error), visit func(L),
 ) error {
 	for options := (metav1.ListOptions{Limit: maxObjects}); ; {
-		callCtx, cancel := context.WithTimeout(ctx, callTimeout)
+		callCtx, cancel := context.WithTimeout(ctx, timeout)
 		page, err := list(callCtx, options)
 		cancel()
 		if err != nil {

@@ -20,7 +20,7 @@ const maxPublished = 200
 // PublishedPorts returns the lowest ports of the nodes that services and pods listen on, apart from those of Kubernetes and the
 // CNIs. A pod in the host's network counts only with the ports that it declares. The call reads all pods: do not poll it.
 func (c *Cluster) PublishedPorts(ctx context.Context) ([]fleet.PublishedPort, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	found := publishedPorts{}
 	services, err := listAll[corev1.Service](ctx, c, "/api/v1/services")

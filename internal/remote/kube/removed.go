@@ -105,7 +105,7 @@ func findWriter(o *metav1.ObjectMeta, version string) string {
 }
 
 func (c *Cluster) getJSONAs(ctx context.Context, into any, accept, path string) error {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	data, err := doRaw(ctx, c.core.RESTClient().Get().AbsPath(path).SetHeader("Accept", accept))
 	if err != nil {

@@ -84,7 +84,7 @@ func (c *Cluster) RestartWorkloads(ctx context.Context, namespace string, since 
 // Kubernetes replaces them one by one and stalls at a node that is down, whose pod stays unavailable. except lists DaemonSets to
 // skip, as namespace/name.
 func (c *Cluster) DeleteDaemonPods(ctx context.Context, namespace string, since time.Time, except []string) error {
-	callCtx, cancel := context.WithTimeout(ctx, callTimeout)
+	callCtx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	pods, err := c.core.Pods(namespace).List(callCtx, metav1.ListOptions{})
 	if err != nil {
@@ -106,7 +106,7 @@ func (c *Cluster) DeleteDaemonPods(ctx context.Context, namespace string, since 
 }
 
 func (c *Cluster) deleteDaemonPod(ctx context.Context, namespace, name string) error {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	err := c.core.Pods(namespace).Delete(ctx, name, metav1.DeleteOptions{})
 	if err == nil || apierrors.IsNotFound(err) {
@@ -125,7 +125,7 @@ func (c *Cluster) listWorkloads(ctx context.Context, namespace, kind string) (al
 			Metadata metav1.ListMeta `json:"metadata"`
 			Items    []workload      `json:"items"`
 		}
-		callCtx, cancel := context.WithTimeout(ctx, callTimeout)
+		callCtx, cancel := context.WithTimeout(ctx, c.timeout)
 		err := c.getJSONPage(callCtx, urlPath+kind, "", next, &l)
 		cancel()
 		if err != nil {
@@ -139,7 +139,7 @@ func (c *Cluster) listWorkloads(ctx context.Context, namespace, kind string) (al
 }
 
 func (c *Cluster) restartWorkload(ctx context.Context, urlPath string, when time.Time) error {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	patch, err := json.Marshal(map[string]any{"spec": map[string]any{"template": map[string]any{"metadata": map[string]any{
 		"annotations": map[string]string{restartedAtAnnotation: when.UTC().Format(time.RFC3339)},

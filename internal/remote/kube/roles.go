@@ -84,7 +84,7 @@ func (c *Cluster) BindRights(ctx context.Context, r fleet.KubernetesRights) erro
 
 // applyRBAC writes an object by server-side apply, which changes nothing if it is as wanted.
 func (c *Cluster) applyRBAC(ctx context.Context, path string, object any) error {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	body, err := json.Marshal(object)
 	if err != nil {

@@ -35,7 +35,7 @@ type ServingDecision struct {
 
 // ServingRequests lists the pending requests, oldest first.
 func (c *Cluster) ServingRequests(ctx context.Context) ([]ServingRequest, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	l, err := c.certificates.CertificateSigningRequests().List(ctx, metav1.ListOptions{
 		FieldSelector: "spec.signerName=" + certificatesv1.KubeletServingSignerName,
@@ -76,7 +76,7 @@ func (c *Cluster) ApproveServingRequests(ctx context.Context, known map[string][
 }
 
 func (c *Cluster) approve(ctx context.Context, r ServingRequest) error {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	csr := r.request.DeepCopy()
 	csr.Status.Conditions = append(csr.Status.Conditions, certificatesv1.CertificateSigningRequestCondition{

@@ -73,7 +73,7 @@ func (c *Cluster) WorkloadProblems(
 	if ref.APIVersion != "apps/v1" || !slices.Contains([]string{"Deployment", "DaemonSet", "StatefulSet"}, ref.Kind) {
 		return nil, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 
 	var w workloadState

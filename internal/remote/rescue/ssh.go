@@ -2,6 +2,7 @@ package rescue
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,6 +30,8 @@ type Options struct {
 	// Generic accepts any system that runs in memory, not just Hetzner's rescue system.
 	Generic bool
 	Dial    func(ctx context.Context, network, addr string) (net.Conn, error) // nil: the system's network
+	// Timeout limits the SSH handshake, and half of it the TCP connection; 0 means 10 s.
+	Timeout time.Duration
 
 	hostKeyAlgorithms []string // nil: any
 }
@@ -73,7 +76,7 @@ func openSession(ctx context.Context, o Options) (*Session, error) {
 	}
 
 	// The SSH handshake ignores ctx, so close the connection on a timeout: a peer may accept it and then stay silent.
-	handshakeCtx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	handshakeCtx, cancel := context.WithTimeout(ctx, o.timeout())
 	defer cancel()
 	stop := context.AfterFunc(handshakeCtx, func() { conn.Close() })
 	defer stop()
@@ -98,6 +101,8 @@ func IsListening(ctx context.Context, o Options) bool {
 	return true
 }
 
+func (o Options) timeout() time.Duration { return cmp.Or(o.Timeout, 10*time.Second) }
+
 func (o Options) connect(ctx context.Context) (net.Conn, error) {
 	dial, port := o.Dial, o.Port
 	if dial == nil {
@@ -106,7 +111,7 @@ func (o Options) connect(ctx context.Context) (net.Conn, error) {
 	if port == 0 {
 		port = 22
 	}
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, o.timeout()/2)
 	defer cancel()
 	return dial(ctx, "tcp", net.JoinHostPort(o.Address, strconv.Itoa(port)))
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"time"
 
 	"github.com/cosi-project/runtime/pkg/resource"
 	"github.com/cosi-project/runtime/pkg/safe"
@@ -253,23 +252,4 @@ func IsUnknownCA(err error) bool {
 // second control plane that has not joined yet, which splits etcd. The error is fleet.Conflict if etcd already has data.
 func (n *Node) Bootstrap(ctx context.Context) error {
 	return n.wrapError("bootstrap", n.c.Bootstrap(ctx, &machine.BootstrapRequest{}))
-}
-
-const probeTimeout = 3 * time.Second
-
-// WithProbeTimeout runs f with the short timeout that suits a quick query of a node.
-func WithProbeTimeout(ctx context.Context, f func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
-	return f(ctx)
-}
-
-// FetchTimeout limits a series of up to a dozen queries to a node that has answered ProbeVersion.
-const FetchTimeout = 10 * time.Second
-
-// ProbeVersion is Version with the timeout of a probe.
-func (n *Node) ProbeVersion(ctx context.Context) (Version, error) {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
-	return n.Version(ctx)
 }

@@ -191,7 +191,7 @@ func (a *App) buildCore(ctx context.Context, o Options, client *http.Client) err
 	a.Core, err = core.New(core.Options{
 		Env: operation.Env{
 			Store: a.Store, Factory: factory, Key: a.RescueKey, Dial: o.Dial, Host: host, URL: s.URL, Log: o.Log,
-			SSHPort: s.RescueSSHPort, UserSSHPort: o.UserSSHPort, Pace: s.Pace,
+			SSHPort: s.RescueSSHPort, UserSSHPort: o.UserSSHPort, Pace: s.Pace, NodeTimeout: s.NodeTimeout,
 			Images: s.Images, ImageCache: a.Images, ViaManager: s.ImagesViaManager, Installers: a.newInstallers(o),
 			Charts: chart.New(s.ChartMirror, newTransport(o.Dial)),
 		},

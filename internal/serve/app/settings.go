@@ -19,6 +19,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/usage"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/agekey"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/remote/notify"
 	"github.com/talos-manager/talos-manager/internal/remote/signon"
 )
@@ -88,6 +89,7 @@ var List = []Setting{
 	{"chart-mirror", "CHART_MIRROR", "", "Helm chart repository that replaces those of the built-in add-ons", false},
 	{"sync-every", "SYNC_EVERY", "10m", "how often to sync servers from the accounts", false},
 	{"look-every", "LOOK_EVERY", "30s", "how often to check the nodes", false},
+	{"node-timeout", "NODE_TIMEOUT", "3s", "how long a node may take to answer a query, from 3s to 30s; the other timeouts of calls to nodes grow in proportion", false},
 	{"sample-every", "SAMPLE_EVERY", "1m", "how often to sample node usage, from 5s to 5m; 0 disables usage and pod lists", false},
 	{"rescue-ssh-port", "RESCUE_SSH_PORT", "22", "SSH port of the rescue system; change it only for a simulator", false},
 	{"pace", "PACE", "1", "divisor for wait times; timeouts stay at least 30s. Change it only for a simulator with a faster clock", false},
@@ -140,6 +142,7 @@ type Settings struct {
 	ChartMirror      string
 	SyncInterval     time.Duration
 	CheckInterval    time.Duration
+	NodeTimeout      time.Duration // see package probe
 	SampleInterval   time.Duration // divided by Pace; 0: disabled
 	RescueSSHPort    int           // for rescue systems
 	Pace             float64       // divides all waiting times
@@ -253,6 +256,7 @@ func parseSettings(values map[string]string) (Settings, error) {
 	}
 	s.SSHKey = c.parseSSHKey("ssh-private-key")
 	s.SampleInterval = c.parseSampleInterval(s.Pace)
+	s.NodeTimeout = c.parseNodeTimeout()
 	s.SignOn = c.parseSignOn(s.URL)
 
 	if given := map[bool]int{true: 1}; given[s.SealKey != ""]+given[s.SealKeyFile != ""]+given[s.SealKeyCommand != ""] > 1 {
@@ -402,6 +406,15 @@ func (p *settingsParser) parseSSHKey(name string) ssh.Signer {
 		p.fail(name, "%v", err)
 	}
 	return signer
+}
+
+func (p *settingsParser) parseNodeTimeout() time.Duration {
+	const name = "node-timeout"
+	d, err := fleet.ParseSpan(p.values[name])
+	if err != nil || d < probe.DefaultTimeout || d > probe.MaxTimeout {
+		p.fail(name, "%q is not a duration from %s to %s", p.values[name], probe.DefaultTimeout, probe.MaxTimeout)
+	}
+	return d
 }
 
 func (p *settingsParser) parseSampleInterval(pace float64) time.Duration {

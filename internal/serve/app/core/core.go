@@ -101,7 +101,7 @@ func (o Options) check() error {
 // SetEngine gives c a new workflow engine, without starting it.
 func (c *Core) SetEngine(kinds []workflow.Kind, o workflow.Options) (err error) {
 	r := c.Operations
-	o.Log = r.Log
+	o.Log, o.StepScale = r.Log, r.Prober.Scale()
 	o.OnAsk = func(op fleet.Operation) {
 		if verb.AwaitsApproval(op) {
 			r.NotifySoon()

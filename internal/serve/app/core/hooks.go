@@ -28,7 +28,7 @@ func (h hooks) ProbeNewlyAssigned(ctx context.Context, s fleet.Server) fleet.Ser
 }
 
 func (h hooks) RunsConfiguredTalos(ctx context.Context, s fleet.Server) bool {
-	return h.ProbeTalos(ctx, s).Configured
+	return h.Prober.Talos(ctx, s).Configured
 }
 
 func (h hooks) SendTestMessage(ctx context.Context, n fleet.Notifier) error {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage/patches"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
 	"github.com/talos-manager/talos-manager/internal/serve/web/records"
 )
@@ -88,7 +89,7 @@ func (s *Site) LoadPlanPage(r *http.Request) (page.View, error) {
 	}
 
 	if r.PostFormValue("running") == "true" {
-		p, err := s.Manager.Plan(ctx, change, patches.PlanOptions{Running: s.runningConfigFetcher(time.Now().Add(runningConfigTimeout))})
+		p, err := s.Manager.Plan(ctx, change, patches.PlanOptions{Running: s.runningConfigFetcher()})
 		if err != nil {
 			return page.View{}, err
 		}
@@ -146,13 +147,15 @@ func (s *Site) comparePatches(ctx context.Context, c configChange, contents flee
 }
 
 // runningConfigTimeout limits the total time for fetching running configs. If many nodes are unreachable, the rest are skipped.
-const runningConfigTimeout = 30 * time.Second
+const runningConfigTimeout = probe.Limit(30 * time.Second)
 
-// runningConfigFetcher returns a function that fetches a node's running config and fails after deadline.
-func (s *Site) runningConfigFetcher(deadline time.Time) patches.RunningConfigFunc {
+// runningConfigFetcher returns a function that fetches a node's running config and fails after runningConfigTimeout.
+func (s *Site) runningConfigFetcher() patches.RunningConfigFunc {
+	timeout := s.Operations.Prober.Timeout(runningConfigTimeout)
+	deadline := time.Now().Add(timeout)
 	return func(ctx context.Context, v fleet.Server) ([]byte, error) {
 		if time.Now().After(deadline) {
-			return nil, fleet.Errorf(fleet.Unavailable, "timed out after %s, before this node was queried", page.FormatDuration(runningConfigTimeout)).WithHint("query fewer nodes: talos-manager plan SERVER --running")
+			return nil, fleet.Errorf(fleet.Unavailable, "timed out after %s, before this node was queried", page.FormatDuration(timeout)).WithHint("query fewer nodes: talos-manager plan SERVER --running")
 		}
 		return s.Operations.RunningConfig(ctx, v)
 	}

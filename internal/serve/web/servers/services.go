@@ -16,13 +16,14 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
 )
 
 const (
 	servicesRefreshInterval = 3 * time.Second // while the page is open
-	nodeQueryTimeout        = 4 * time.Second
+	nodeQueryTimeout        = probe.Limit(4 * time.Second)
 	logTailLines            = 200
 	maxProcessRows          = 25
 	kernelLog               = "kernel"
@@ -135,7 +136,7 @@ func (s *Site) liveView(r *http.Request, d servicesData) (page.View, error) {
 }
 
 func (s *Site) queryNode(ctx context.Context, d *servicesData) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, nodeQueryTimeout)
+	ctx, cancel := s.Operations.Prober.WithTimeout(ctx, nodeQueryTimeout)
 	defer cancel()
 	parts := []talos.Part{talos.Part(d.Section)}
 	if parts[0] == talos.PartProcesses {
