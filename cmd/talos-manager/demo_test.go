@@ -39,7 +39,6 @@ func startDemo(t *testing.T, args ...string) *demoProcess {
 	d.cmd.Dir, d.cmd.Env = home, []string{"HOME=" + home, gcSetting()}
 	d.cmd.Stdout, d.cmd.Stderr = d.out, d.out
 	dropPrivileges(t, d.cmd, home)
-	giveOwnCPUShare(d.cmd)
 	if err := d.cmd.Start(); err != nil {
 		t.Fatal(err)
 	}

@@ -88,6 +88,8 @@ func (l *emulatedLab) startManager(c emulatedCase, factory string) {
 	values := map[string]string{
 		"data-dir": l.TempDir(), "password": "secret", "host": "http://" + net.JoinHostPort(loopbackOfGuest, l.port), "factory-url": factory,
 		"chart-mirror": factory, // it has no charts
+		// A machine that reboots really drops packets, so each probe of it takes this long.
+		"node-timeout": "6s",
 	}
 
 	if c.plainImage {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/manage/managetest"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/simulator"
 	"github.com/talos-manager/talos-manager/internal/simulator/hetzner"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
@@ -50,7 +51,7 @@ func newLabAtPace(t *testing.T, pace float64, dedicated, cloud int) *lab {
 func newLabWith(t *testing.T, o simulator.Options, dedicated, cloud int) *lab {
 	t.Helper()
 	l := &lab{t: t, pace: o.World.Speed, login: hetzner.Login{User: "#ws+e2e", Password: "secret-of-robot"}, token: hetzner.Token(t.Name())}
-	o.World.Expose, o.World.Unprivileged = true, os.Geteuid() != 0
+	o.World.Expose, o.World.Unprivileged, o.World.WallClock = true, os.Geteuid() != 0, true
 	o.Robot.Logins = []hetzner.Login{l.login}
 	o.Cloud.Projects = []hetzner.Project{{Token: l.token, ReadOnlyTokens: []string{readOnlyToken}}}
 	sim, err := simulator.New(o)
@@ -81,6 +82,7 @@ func (l *lab) managerEnv() []string {
 		"HCLOUD_ENDPOINT=" + l.sim.ExposedCloudURL(), "ROBOT_URL=" + l.sim.ExposedRobotURL(), "FACTORY_URL=" + l.sim.ExposedFactoryURL(),
 		"CHART_MIRROR=" + l.sim.ExposedChartsURL(),
 		fmt.Sprintf("RESCUE_SSH_PORT=%d", l.sim.SSHPort()), fmt.Sprint("PACE=", l.pace),
+		fmt.Sprint("NODE_TIMEOUT=", probe.MaxTimeout),
 	}
 }
 

@@ -22,6 +22,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/serve/app"
 	"github.com/talos-manager/talos-manager/internal/simulator"
+	"github.com/talos-manager/talos-manager/internal/simulator/world"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -35,7 +36,7 @@ type credentialLab struct {
 }
 
 func newCredentialLab(t *testing.T) *credentialLab {
-	sim, err := simulator.New(simulator.Options{})
+	sim, err := simulator.New(simulator.Options{World: world.Options{WallClock: true}})
 	if err != nil {
 		t.Fatal(err)
 	}

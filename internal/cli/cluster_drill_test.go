@@ -24,6 +24,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/serve/httpd"
 	"github.com/talos-manager/talos-manager/internal/simulator"
 	"github.com/talos-manager/talos-manager/internal/simulator/hetzner"
+	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
 // drillFixture is a manager with a cluster that is backed up to a directory, and the key that decrypts the backups.
@@ -43,7 +44,10 @@ func newDrillFixture(t *testing.T) *drillFixture {
 			t.Fatal(err)
 		}
 	}
-	sim, err := simulator.New(simulator.Options{Cloud: hetzner.CloudOptions{Projects: []hetzner.Project{{Token: hetzner.Token("cli")}}}})
+	sim, err := simulator.New(simulator.Options{
+		World: world.Options{WallClock: true},
+		Cloud: hetzner.CloudOptions{Projects: []hetzner.Project{{Token: hetzner.Token("cli")}}},
+	})
 	ok(err)
 	t.Cleanup(sim.Close)
 	a, err := newTestApp(t.Cleanup, sim)

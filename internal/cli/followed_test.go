@@ -113,7 +113,7 @@ func newHintFollower(t *testing.T) *hintFollower {
 	t.Helper()
 	cloud := hetzner.Token("hints")
 	sim, err := simulator.New(simulator.Options{
-		World: world.Options{Speed: 200},
+		World: world.Options{Speed: 200, WallClock: true},
 		Robot: hetzner.RobotOptions{Logins: []hetzner.Login{{User: "#ws+hints", Password: "secret"}}},
 		Cloud: hetzner.CloudOptions{Projects: []hetzner.Project{{Token: cloud}}},
 	})

@@ -25,6 +25,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/serve/app"
 	"github.com/talos-manager/talos-manager/internal/serve/httpd"
@@ -41,25 +42,19 @@ const password = "correct horse"
 // sharedSecrets is one secrets bundle for all scripts.
 var sharedSecrets = sync.OnceValues(func() ([]byte, error) { return machineconfig.QuickSecrets(machineconfig.NewestTalos(), time.Now()) })
 
-// liveSlots limits the live scripts that run at once. Their managers and simulated nodes share this process, which has
-// one CPU in make test-integration. With more of them, probes of healthy nodes time out on a busy machine.
-var liveSlots = make(chan struct{}, 2)
-
 // setup gives a script a manager on a simulated Hetzner with two Cloud and two dedicated servers, plus a user's files and
 // variables. The engine only runs in scripts named live-…; the others use the command "journal".
 func setup(env *testscript.Env) error {
 	isLive := strings.HasPrefix(filepath.Base(env.WorkDir), "script-live-")
 	if isLive {
 		tier.Integration(env.T().(testing.TB), tier.Slow)
-		liveSlots <- struct{}{}
-		env.Defer(func() { <-liveSlots })
 	}
 	if filepath.Base(env.WorkDir) == "script-operation" { // it runs script(1) of util-linux
 		tier.Integration(env.T().(testing.TB), tier.Tools)
 	}
 	cloud := hetzner.Token("cli")
 	sim, err := simulator.New(simulator.Options{
-		World: world.Options{Speed: 50},
+		World: world.Options{Speed: 50, WallClock: true},
 		Robot: hetzner.RobotOptions{Logins: []hetzner.Login{{User: "#ws+cli", Password: "secret"}}},
 		Cloud: hetzner.CloudOptions{Projects: []hetzner.Project{{Token: cloud}}},
 	})
@@ -128,13 +123,13 @@ func newTestApp(cleanup func(func()), sim *simulator.Simulator) (*app.App, error
 	settings, err := app.Read(map[string]string{
 		"data-dir": dir, "password": password, "host": "https://manager.example.com", "node-logs-listen": "127.0.0.1:0", "node-logs-from": "127.0.0.1", "mirror-listen": "127.0.0.1:0",
 		"cloud-url": sim.CloudURL(), "robot-url": sim.RobotURL(), "factory-url": sim.FactoryURL(), "pace": "50",
-		"chart-mirror": simulator.ChartsURL,
+		"chart-mirror": simulator.ChartsURL, "node-timeout": probe.MaxTimeout.String(),
 	}, func(string) string { return "" }, "")
 	if err != nil {
 		return nil, err
 	}
 	a, err := app.New(context.Background(), settings, app.Options{
-		Version: "v1.2.3", Dial: sim.Dial, QuickSecrets: true,
+		Version: "v1.2.3", Dial: sim.World.Net.RejectReserved(sim.Dial), QuickSecrets: true,
 		Engine: workflow.Options{PollInterval: 50 * time.Millisecond, Backoff: 50 * time.Millisecond, MinTimeout: minPacedTimeout},
 	})
 	if err != nil {
@@ -213,8 +208,6 @@ func cmdPowerOn(ts *testscript.TestScript, _ bool, args []string) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	ts.Check(wait.Until(ctx, m.Name+" to answer", 20*time.Millisecond, func(ctx context.Context) (bool, error) {
-		ctx, cancel := context.WithTimeout(ctx, time.Second) // a booting machine does not respond
-		defer cancel()
 		_, configured, _ := talos.FetchFingerprint(ctx, m.IPv4.String(), sim.Dial)
 		return configured, nil
 	}))

@@ -18,9 +18,11 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/remote/kube/answers"
 	"github.com/talos-manager/talos-manager/internal/serve/app"
 	"github.com/talos-manager/talos-manager/internal/simulator"
+	"github.com/talos-manager/talos-manager/internal/simulator/world"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
@@ -200,14 +202,18 @@ func startRunner(ctx context.Context, o Options) (*runner, error) {
 		"robot-url": r.sim.RobotURL(), "cloud-url": r.sim.CloudURL(), "factory-url": r.sim.FactoryURL(),
 		"chart-mirror": cmp.Or(r.sim.ExposedChartsURL(), simulator.ChartsURL),
 		"sync-every":   "5m", "look-every": "2s", "pace": fmt.Sprint(o.Speed), "node-logs-listen": logsAddr,
+		"node-timeout": probe.MaxTimeout.String(), // all simulated servers share this machine's CPU
 	}, func(string) string { return "" }, "")
 	if err == nil {
 		r.app, err = app.New(ctx, settings, app.Options{
-			Version: o.Version, Log: o.Log, Dial: r.sim.Dial, UserSSHPort: r.sim.SSHPort(), QuickSecrets: true,
+			Version: o.Version, Log: o.Log, UserSSHPort: r.sim.SSHPort(), QuickSecrets: true,
+			Dial:             r.sim.World.Net.RejectReserved(r.sim.Dial),
 			ListenLogs:       func() (net.Listener, error) { return r.sim.World.Net.Listen(logsAddr) },
 			SkipRestoreStart: "the demo cluster is simulated, so its snapshot contains no real Kubernetes data",
-			// All simulated servers share this machine's CPU.
-			Engine: workflow.Options{PollInterval: 100 * time.Millisecond, Backoff: 200 * time.Millisecond, StepTimeout: time.Minute, Lease: 90 * time.Second},
+			Engine: workflow.Options{
+				PollInterval: 100 * time.Millisecond, Backoff: 200 * time.Millisecond, Lease: 90 * time.Second,
+				MinTimeout: world.MinTimeout,
+			},
 		})
 	}
 

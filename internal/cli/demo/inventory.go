@@ -39,7 +39,7 @@ func startSimulator(o Options) (*simulator.Simulator, *inventory, error) {
 		inv.tokens = append(inv.tokens, hetzner.Token(fmt.Sprintf("demo %d", i+1)))
 	}
 	simOpts := simulator.Options{
-		World:         world.Options{Speed: o.Speed, Seed: o.FaultSeed, Expose: o.Expose, Unprivileged: os.Geteuid() != 0},
+		World:         world.Options{Speed: o.Speed, Seed: o.FaultSeed, Expose: o.Expose, Unprivileged: os.Geteuid() != 0, WallClock: true},
 		Robot:         hetzner.RobotOptions{Logins: inv.logins},
 		Rescue:        rescuehost.Options{},
 		SkipFirstBoot: true,

@@ -23,6 +23,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/image/installer"
 	"github.com/talos-manager/talos-manager/internal/manage/managetest"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
 	"github.com/talos-manager/talos-manager/internal/remote/provider/hcloud"
 	"github.com/talos-manager/talos-manager/internal/remote/provider/manual"
@@ -58,7 +59,7 @@ var (
 )
 
 // Lab is a manager without web UI, API and CLI, on a simulated Hetzner. Tests use it in a testing/synctest bubble, where time
-// passes only while all goroutines wait, so a busy machine causes no timeout.
+// passes only while all goroutines wait, so a busy machine causes no timeout. Outside a bubble, it has generous timeouts.
 type Lab struct {
 	*core.Core
 	Sim           *simulator.Simulator
@@ -78,6 +79,7 @@ type Lab struct {
 	options       core.Options
 	configs       http.Handler
 	exactPolling  bool
+	wallClock     bool     // outside a bubble
 	conns         sync.Map // the address of each connection that Dial has opened
 }
 
@@ -95,8 +97,9 @@ func NewWith(t testing.TB, speed float64, rescue rescuehost.Options) *Lab {
 
 func newWithDatabase(t testing.TB, db storetest.Database, speed float64, rescue rescuehost.Options) *Lab {
 	t.Helper()
+	wallClock := !inBubble()
 	sim, err := simulator.New(simulator.Options{
-		World: world.Options{Speed: speed, Seed: 1},
+		World: world.Options{Speed: speed, Seed: 1, WallClock: wallClock},
 		Robot: hetzner.RobotOptions{Logins: []hetzner.Login{{User: RobotUser, Password: RobotPassword}}, SoftwareReset: isOldBoard},
 		Cloud: hetzner.CloudOptions{Projects: []hetzner.Project{
 			{Token: CloudToken, ReadOnlyTokens: []string{SecondCloudToken}}, {Token: OtherProjectToken},
@@ -108,7 +111,7 @@ func newWithDatabase(t testing.TB, db storetest.Database, speed float64, rescue 
 	}
 
 	t.Cleanup(sim.Close)
-	l := &Lab{Sim: sim, Store: db.Open(t), Speed: speed}
+	l := &Lab{Sim: sim, Store: db.Open(t), Speed: speed, wallClock: wallClock}
 	l.HTTP = &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{DialContext: sim.Dial}}
 	t.Cleanup(l.HTTP.CloseIdleConnections)
 	l.serveNodes(t)
@@ -117,10 +120,16 @@ func newWithDatabase(t testing.TB, db storetest.Database, speed float64, rescue 
 	l.options.Drivers = l
 	env := l.options.Env
 	env.Dial, env.URL, env.Pace, env.Now = l.Dial, l.ConfigServer.URL, speed, l.Now
+	if wallClock {
+		env.NodeTimeout = probe.MaxTimeout
+	}
 	l.Rebuild(t, env)
 	l.configs = &bootconfig.Handler{Store: l.Store, Renderer: l.Ops.Renderer, Log: env.Log, Now: l.Now}
 	return l
 }
+
+// inBubble reports whether the clock is that of testing/synctest, which starts in the year 2000.
+func inBubble() bool { return time.Now().Year() < 2020 }
 
 // Rebuild replaces the manager's components, and so drops all that they hold in memory.
 func (l *Lab) Rebuild(t testing.TB, env operation.Env) {
@@ -160,7 +169,8 @@ func isOldBoard(m *world.Machine) bool { return strings.Contains(m.Name, "old-bo
 // Now returns the time on the manager's clock.
 func (l *Lab) Now() time.Time { return time.Now().Add(time.Duration(l.ClockOffset.Load())) }
 
-// Dial connects the manager to the simulated world. Its timeout is short, because one second of the test is a simulated minute.
+// Dial connects the manager to the simulated world. In a bubble its timeout is short, because
+// one second of the test is a simulated minute.
 func (l *Lab) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	if host, _, _ := net.SplitHostPort(addr); host == l.UnreachableIP.Load() {
 		return nil, errors.New("no route to host")
@@ -168,9 +178,12 @@ func (l *Lab) Dial(ctx context.Context, network, addr string) (net.Conn, error) 
 	if fails, ok := l.FailDial.Load().(func(addr string) bool); ok && fails(addr) {
 		return nil, errors.New("connection reset by peer")
 	}
-	ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
-	defer cancel()
-	conn, err := l.Sim.Dial(ctx, network, addr)
+	if !l.wallClock {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, 500*time.Millisecond)
+		defer cancel()
+	}
+	conn, err := l.Sim.World.Net.RejectReserved(l.Sim.Dial)(ctx, network, addr)
 	if err != nil {
 		return nil, err
 	}
@@ -252,6 +265,9 @@ func (l *Lab) StartEngine(t testing.TB, o workflow.Options) *workflow.Engine {
 // NewEngine returns an engine for all operations, which is not started yet.
 func (l *Lab) NewEngine(o workflow.Options) (*workflow.Engine, error) {
 	o.PollInterval = cmp.Or(o.PollInterval, time.Second) // jobs wake the engine, and a test spans many simulated seconds
+	if l.wallClock {
+		o.MinTimeout = cmp.Or(o.MinTimeout, world.MinTimeout)
+	}
 	if !l.exactPolling {
 		o.WaitInterval = backoffInterval
 	}

@@ -85,7 +85,8 @@ func startOldCluster(t *testing.T, db *rails.Database) *simulator.Simulator {
 	defer old.Close()
 	robot, token := hetzner.Login{User: db.APIKeys[0].Name, Password: db.APIKeys[0].Secret}, db.APIKeys[1].Secret
 	sim := ok(simulator.New(simulator.Options{
-		World: world.Options{Speed: 100}, Robot: hetzner.RobotOptions{Logins: []hetzner.Login{robot}}, Cloud: hetzner.CloudOptions{Projects: []hetzner.Project{{Token: token}}},
+		World: world.Options{Speed: 100, WallClock: true},
+		Robot: hetzner.RobotOptions{Logins: []hetzner.Login{robot}}, Cloud: hetzner.CloudOptions{Projects: []hetzner.Project{{Token: token}}},
 		Outside: func(ctx context.Context, network, addr string) (net.Conn, error) {
 			if addr != old.Listener.Addr().String() {
 				return noNetwork(ctx, network, addr)
@@ -147,7 +148,7 @@ func TestNodesAreTakenOverWithAPlanOfTrueDifferences(t *testing.T) {
 		t.Errorf("without its control plane: %+v", c)
 	}
 
-	l.options.Dial = sim.Dial
+	l.options.Dial = sim.World.Net.RejectReserved(sim.Dial)
 	for _, dryRun := range []bool{true, false} {
 		r := ok(l.run(t, dryRun))(t)
 		if len(r.Clusters) != 1 || r.Accounts[0].Problem+r.Accounts[1].Problem != "" {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/manage/managetest"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/operation/rails"
 	"github.com/talos-manager/talos-manager/internal/serve/app"
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
@@ -39,7 +40,8 @@ func newLab(t *testing.T, from string) *lab {
 		env: map[string]string{
 			"AR_ENCRYPTION_PRIMARY_KEY": "7zxk4xgKNfiZO8xkSObMazgB3PoK1WuR", "AR_ENCRYPTION_KEY_DERIVATION_SALT": "AjnaUWJCxSruDuOsCIvy8vu1MLKJfeFB",
 			"DATA_DIR": storetest.DataDir(t), "BASIC_AUTH_PASSWORD": "correct horse", "PACE": "100",
-			"ROBOT_URL": "http://robot.sim", "HCLOUD_ENDPOINT": "http://cloud.sim/v1", "FACTORY_URL": "http://factory.sim",
+			"NODE_TIMEOUT": probe.MaxTimeout.String(),
+			"ROBOT_URL":    "http://robot.sim", "HCLOUD_ENDPOINT": "http://cloud.sim/v1", "FACTORY_URL": "http://factory.sim",
 			"CHART_MIRROR": "http://charts.sim",
 		},
 		options: app.Options{Dial: noNetwork},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
@@ -15,6 +16,7 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/serve/app"
 	"github.com/talos-manager/talos-manager/internal/serve/httpd"
 	"github.com/talos-manager/talos-manager/internal/simulator/chartrepo"
@@ -50,7 +52,7 @@ type lab struct {
 
 func newLab(t *testing.T) *lab {
 	t.Helper()
-	w := world.New(world.Options{Speed: 1000})
+	w := world.New(world.Options{Speed: 1000, WallClock: true})
 	t.Cleanup(w.Close)
 	w.BootDisk = func(*world.Machine) world.System { return idleSystem{} }
 	w.BootRescue = func(*world.Machine, world.Rescue) world.System { return idleSystem{} }
@@ -72,13 +74,20 @@ func newLab(t *testing.T) *lab {
 	settings, err := app.Read(map[string]string{
 		"data-dir": storetest.DataDir(t), "password": password, "host": "https://manager.example.com", "node-logs-listen": "127.0.0.1:0", "node-logs-from": "127.0.0.1", "mirror-listen": "127.0.0.1:0",
 		"cloud-url": cloud.URL + "/v1", "robot-url": robot.URL, "factory-url": images.URL, "pace": "1000",
-		"chart-mirror": l.serve(chartrepo.New()).URL,
+		"chart-mirror": l.serve(chartrepo.New()).URL, "node-timeout": probe.MaxTimeout.String(),
 	}, func(string) string { return "" }, "")
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	if l.app, err = app.New(t.Context(), settings, app.Options{Version: "v1.2.3", QuickSecrets: true}); err != nil {
+	// The machines run nothing, and only the services have sockets.
+	dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
+		if w.Net.Contains(addr) {
+			return w.Net.DialContext(ctx, network, addr)
+		}
+		return w.Net.RejectReserved((&net.Dialer{}).DialContext)(ctx, network, addr)
+	}
+	if l.app, err = app.New(t.Context(), settings, app.Options{Version: "v1.2.3", Dial: dial, QuickSecrets: true}); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { l.app.Close() })

@@ -15,6 +15,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/serve/app"
 	"github.com/talos-manager/talos-manager/internal/simulator"
 	"github.com/talos-manager/talos-manager/internal/simulator/hetzner"
@@ -47,7 +48,7 @@ func newLab(t *testing.T, env map[string]string) *lab {
 	t.Helper()
 	l := &lab{T: t, cloud: hetzner.Token("lab"), dir: t.TempDir(), output: &corpus{}}
 	sim, err := simulator.New(simulator.Options{
-		World: world.Options{Speed: 60, Seed: 1},
+		World: world.Options{Speed: 60, Seed: 1, WallClock: true},
 		Robot: hetzner.RobotOptions{Logins: []hetzner.Login{{User: robotUser, Password: robotPass}}},
 		Cloud: hetzner.CloudOptions{Projects: []hetzner.Project{{Token: l.cloud}}},
 	})
@@ -66,12 +67,13 @@ func newLab(t *testing.T, env map[string]string) *lab {
 	settings, err := app.Read(map[string]string{
 		"data-dir": l.dir, "password": password, "host": l.url, "pace": "60", "look-every": "2s",
 		"cloud-url": sim.CloudURL(), "robot-url": sim.RobotURL(), "factory-url": sim.FactoryURL(),
-		"chart-mirror": simulator.ChartsURL,
+		"chart-mirror": simulator.ChartsURL, "node-timeout": probe.MaxTimeout.String(),
 	}, func(name string) string { return env[name] }, "")
 	l.must(err)
 	l.app, err = app.New(t.Context(), settings, app.Options{
-		Version: "v1.2.3", Dial: sim.Dial, Log: slog.New(slog.NewTextHandler(l.recordingWriter("log"), &slog.HandlerOptions{Level: slog.LevelDebug})),
-		Engine: workflow.Options{PollInterval: 50 * time.Millisecond, Backoff: 100 * time.Millisecond},
+		Version: "v1.2.3", Dial: sim.World.Net.RejectReserved(sim.Dial),
+		Log:    slog.New(slog.NewTextHandler(l.recordingWriter("log"), &slog.HandlerOptions{Level: slog.LevelDebug})),
+		Engine: workflow.Options{PollInterval: 50 * time.Millisecond, Backoff: 100 * time.Millisecond, MinTimeout: world.MinTimeout},
 	})
 	l.must(err)
 	ctx, stop := context.WithCancel(context.Background())

@@ -17,6 +17,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/serve/app"
 	"github.com/talos-manager/talos-manager/internal/serve/httpd"
 	"github.com/talos-manager/talos-manager/internal/simulator"
@@ -55,7 +56,7 @@ func newLab(t testing.TB) *lab {
 func newLabWithLog(t testing.TB, log *slog.Logger) *lab {
 	t.Helper()
 	sim, err := simulator.New(simulator.Options{
-		World: world.Options{Speed: 60, Seed: 1},
+		World: world.Options{Speed: 60, Seed: 1, WallClock: true},
 		Robot: hetzner.RobotOptions{Logins: []hetzner.Login{{User: robotUser, Password: robotPassword}}},
 		Cloud: hetzner.CloudOptions{Projects: []hetzner.Project{{Token: cloudToken}}},
 	})
@@ -70,13 +71,13 @@ func newLabWithLog(t testing.TB, log *slog.Logger) *lab {
 		"data-dir": dir, "password": password, "host": "https://manager.example.com", "node-logs-listen": "127.0.0.1:0", "node-logs-from": "127.0.0.1",
 		"mirror-listen": "127.0.0.1:0",
 		"pace":          "60", "robot-url": sim.RobotURL(), "cloud-url": sim.CloudURL(), "factory-url": sim.FactoryURL(),
-		"chart-mirror": simulator.ChartsURL,
+		"chart-mirror": simulator.ChartsURL, "node-timeout": probe.MaxTimeout.String(),
 	}, func(string) string { return "" }, "")
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	a, err := app.New(t.Context(), settings, app.Options{Version: "test", Log: log, Dial: sim.Dial, QuickSecrets: true})
+	a, err := app.New(t.Context(), settings, appOptions(sim, log))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -88,6 +89,13 @@ func newLabWithLog(t testing.TB, log *slog.Logger) *lab {
 	l.browser = l.newBrowser(t)
 	l.login(t, password)
 	return l
+}
+
+func appOptions(sim *simulator.Simulator, log *slog.Logger) app.Options {
+	return app.Options{
+		Version: "test", Log: log, Dial: sim.World.Net.RejectReserved(sim.Dial), QuickSecrets: true,
+		Engine: workflow.Options{MinTimeout: world.MinTimeout},
+	}
 }
 
 // newBrowser returns a client that is not logged in.

@@ -77,7 +77,7 @@ func (l *lab) restart(t testing.TB, whileDown func()) {
 	must(t, l.app.Close())
 	l.server.Close()
 	log := slog.New(slog.DiscardHandler)
-	a, err := app.New(t.Context(), l.app.Settings, app.Options{Version: "test", Log: log, Dial: l.sim.Dial, QuickSecrets: true})
+	a, err := app.New(t.Context(), l.app.Settings, appOptions(l.sim, log))
 	must(t, err)
 	t.Cleanup(func() { a.Close() })
 	l.app, l.store = a, a.Store
