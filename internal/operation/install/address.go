@@ -156,6 +156,8 @@ func explainUnreachable(u *url.URL, err error) (why, hint string) {
 		return why, "there is no DNS record for " + u.Hostname() + ": create the record, or correct HOST"
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return why, "nothing is listening there: check the proxy and the port"
+	case errors.Is(err, syscall.EHOSTUNREACH):
+		return why, "the host is down, or a firewall rejects the connection: check both, and that HOST is correct"
 	case errors.Is(err, context.DeadlineExceeded):
 		return "it did not respond within " + addressCheckTimeout.String(), "a firewall is dropping packets; in some networks a server cannot reach its own public address, although others can"
 	}
