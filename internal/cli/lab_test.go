@@ -214,8 +214,29 @@ func cmdPowerOn(ts *testscript.TestScript, _ bool, args []string) {
 }
 
 // cmdCheckUp runs the manager's periodic cluster check once.
+// It first lets Kubernetes notice the nodes that are off, or the result would depend on the test's speed.
 func cmdCheckUp(ts *testscript.TestScript, _ bool, _ []string) {
-	ts.Check(ts.Value("app").(*app.App).Reconciler.CheckClusters(context.Background()))
+	a, sim := ts.Value("app").(*app.App), ts.Value("sim").(*simulator.Simulator)
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	nodes, err := a.Store.Servers(ctx, store.ServerFilter{States: fleet.NodeStates})
+	ts.Check(err)
+	for _, s := range nodes {
+		isOff := func(m *world.Machine) bool { return m.Name == s.Name && !m.IsOn() }
+		if !slices.ContainsFunc(sim.World.Machines(), isOff) {
+			continue
+		}
+		ts.Check(wait.Until(ctx, s.Name+" to be NotReady", 50*time.Millisecond, func(ctx context.Context) (bool, error) {
+			k, err := a.Operations.Kubernetes(ctx, s.Assignment.ClusterID)
+			if err != nil {
+				return false, err
+			}
+			defer k.Close()
+			node, err := k.Node(ctx, s.Hostname())
+			return err != nil || !node.Ready, nil // the API may be down with the node
+		}))
+	}
+	ts.Check(a.Reconciler.CheckClusters(context.Background()))
 }
 
 // cmdCompareConfigs runs the manager's periodic comparison of nodes with their settings once.
