@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 	"testing"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/wait"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
@@ -49,8 +51,17 @@ func (c *clusterModel) upgradeKubernetesWithSlowNodes() {
 	c.withSlowNode("upgrade kube-proxy", c.upgradeKubernetes)
 }
 
+func (l *lifecycle) setNodeTimeout(d time.Duration) {
+	l.note("serve restarts with NODE_TIMEOUT=%s", d)
+	l.manager.kill()
+	l.manager.env = append(l.manager.env, fmt.Sprint("NODE_TIMEOUT=", d))
+	l.manager.start()
+}
+
 // withSlowNode runs an action while the last node's Talos API is slow for a while: from a step on, or from the start for "".
 func (c *clusterModel) withSlowNode(step string, action func()) {
+	c.setNodeTimeout(3 * time.Second) // the default; the lab's is longer than slowFor
+	defer c.setNodeTimeout(probe.MaxTimeout)
 	nodes, api := c.nodes(), c.manager.client
 	m := nodes[len(nodes)-1].Machine
 	c.note("%s is slow for %s, from step %q", m.Name, slowFor, step)

@@ -129,7 +129,7 @@ func newTestApp(cleanup func(func()), sim *simulator.Simulator) (*app.App, error
 		return nil, err
 	}
 	a, err := app.New(context.Background(), settings, app.Options{
-		Version: "v1.2.3", Dial: sim.World.Net.RejectReserved(sim.Dial), QuickSecrets: true,
+		Version: "v1.2.3", Dial: sim.Dial, QuickSecrets: true,
 		Engine: workflow.Options{PollInterval: 50 * time.Millisecond, Backoff: 50 * time.Millisecond, MinTimeout: minPacedTimeout},
 	})
 	if err != nil {

@@ -77,8 +77,9 @@ func New(o Options) (*Simulator, error) {
 		return nil, err
 	}
 
-	o.Outside = blackholeReserved(o.Outside)
-	s := &Simulator{World: world.New(o.World), options: o, addrRange: addrRange, clusters: talosnode.NewClusters()}
+	w := world.New(o.World)
+	o.Outside = dropReserved(w.Net, o.Outside)
+	s := &Simulator{World: w, options: o, addrRange: addrRange, clusters: talosnode.NewClusters()}
 	s.Factory = factory.New(s.World, factory.Options{})
 	s.Charts = chartrepo.New()
 	s.Kubernetes = o.NewKubernetes(s.World)
@@ -150,7 +151,7 @@ func (s *Simulator) DialFrom(c world.Client) world.DialFunc {
 
 func (s *Simulator) orOutside(inside dialer) dialer {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
-		if s.World.Net.Contains(addr) || strings.HasPrefix(network, "udp") && isReservedAddr(addr) {
+		if s.World.Net.Contains(addr) || strings.HasPrefix(network, "udp") && world.IsReserved(addr) {
 			return inside(ctx, network, addr)
 		}
 		return s.options.Outside(ctx, network, addr)

@@ -207,7 +207,7 @@ func startRunner(ctx context.Context, o Options) (*runner, error) {
 	if err == nil {
 		r.app, err = app.New(ctx, settings, app.Options{
 			Version: o.Version, Log: o.Log, UserSSHPort: r.sim.SSHPort(), QuickSecrets: true,
-			Dial:             r.sim.World.Net.RejectReserved(r.sim.Dial),
+			Dial:             r.sim.Dial,
 			ListenLogs:       func() (net.Listener, error) { return r.sim.World.Net.Listen(logsAddr) },
 			SkipRestoreStart: "the demo cluster is simulated, so its snapshot contains no real Kubernetes data",
 			Engine: workflow.Options{

@@ -183,7 +183,7 @@ func (l *Lab) Dial(ctx context.Context, network, addr string) (net.Conn, error) 
 		ctx, cancel = context.WithTimeout(ctx, 500*time.Millisecond)
 		defer cancel()
 	}
-	conn, err := l.Sim.World.Net.RejectReserved(l.Sim.Dial)(ctx, network, addr)
+	conn, err := l.Sim.Dial(ctx, network, addr)
 	if err != nil {
 		return nil, err
 	}

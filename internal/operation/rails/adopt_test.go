@@ -148,7 +148,7 @@ func TestNodesAreTakenOverWithAPlanOfTrueDifferences(t *testing.T) {
 		t.Errorf("without its control plane: %+v", c)
 	}
 
-	l.options.Dial = sim.World.Net.RejectReserved(sim.Dial)
+	l.options.Dial = sim.Dial
 	for _, dryRun := range []bool{true, false} {
 		r := ok(l.run(t, dryRun))(t)
 		if len(r.Clusters) != 1 || r.Accounts[0].Problem+r.Accounts[1].Problem != "" {

@@ -85,7 +85,10 @@ func newLab(t *testing.T) *lab {
 		if w.Net.Contains(addr) {
 			return w.Net.DialContext(ctx, network, addr)
 		}
-		return w.Net.RejectReserved((&net.Dialer{}).DialContext)(ctx, network, addr)
+		if network == "tcp" && world.IsReserved(addr) {
+			return nil, w.Net.Drop(ctx, addr)
+		}
+		return (&net.Dialer{}).DialContext(ctx, network, addr)
 	}
 	if l.app, err = app.New(t.Context(), settings, app.Options{Version: "v1.2.3", Dial: dial, QuickSecrets: true}); err != nil {
 		t.Fatal(err)

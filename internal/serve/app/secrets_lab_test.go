@@ -71,7 +71,7 @@ func newLab(t *testing.T, env map[string]string) *lab {
 	}, func(name string) string { return env[name] }, "")
 	l.must(err)
 	l.app, err = app.New(t.Context(), settings, app.Options{
-		Version: "v1.2.3", Dial: sim.World.Net.RejectReserved(sim.Dial),
+		Version: "v1.2.3", Dial: sim.Dial,
 		Log:    slog.New(slog.NewTextHandler(l.recordingWriter("log"), &slog.HandlerOptions{Level: slog.LevelDebug})),
 		Engine: workflow.Options{PollInterval: 50 * time.Millisecond, Backoff: 100 * time.Millisecond, MinTimeout: world.MinTimeout},
 	})

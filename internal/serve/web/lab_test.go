@@ -93,7 +93,7 @@ func newLabWithLog(t testing.TB, log *slog.Logger) *lab {
 
 func appOptions(sim *simulator.Simulator, log *slog.Logger) app.Options {
 	return app.Options{
-		Version: "test", Log: log, Dial: sim.World.Net.RejectReserved(sim.Dial), QuickSecrets: true,
+		Version: "test", Log: log, Dial: sim.Dial, QuickSecrets: true,
 		Engine: workflow.Options{MinTimeout: world.MinTimeout},
 	}
 }

@@ -30,7 +30,7 @@ func (n *Network) connect(ctx context.Context, own netip.AddrPort, addr string, 
 	l, up := n.listeners[addr], n.isUp(addr)
 	n.mu.Unlock()
 	if l == nil && !up || !passes(f) {
-		return nil, n.drop(ctx, addr)
+		return nil, n.Drop(ctx, addr)
 	}
 	err := error(syscall.ECONNREFUSED)
 	if l == nil {

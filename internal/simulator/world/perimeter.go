@@ -58,7 +58,7 @@ func (m *Machine) AwaitDialOut(ctx context.Context, addr string) error {
 	if m.CanDialOut(TCP, addr) {
 		return nil
 	}
-	return m.World.Net.drop(ctx, addr)
+	return m.World.Net.Drop(ctx, addr)
 }
 
 // Filter reports whether a machine's system accepts a new connection. Established connections are not affected.

@@ -43,18 +43,8 @@ var (
 	reservedDomains = []string{".example.com", ".example.net", ".example.org", ".example", ".test", ".invalid"}
 )
 
-// RejectReserved wraps a dialer that also reaches the outside. It treats a reserved address that no machine has like
-// a machine that is off.
-func (n *Network) RejectReserved(dial DialFunc) DialFunc {
-	return func(ctx context.Context, network, addr string) (net.Conn, error) {
-		if strings.HasPrefix(network, "tcp") && isReserved(addr) && !n.Contains(addr) {
-			return nil, n.drop(ctx, addr)
-		}
-		return dial(ctx, network, addr)
-	}
-}
-
-func isReserved(addr string) bool {
+// IsReserved reports whether no real host has an address. Simulated machines use such addresses.
+func IsReserved(addr string) bool {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {
 		return false
@@ -65,8 +55,8 @@ func isReserved(addr string) bool {
 	return slices.ContainsFunc(reservedDomains, func(suffix string) bool { return strings.HasSuffix("."+host, suffix) })
 }
 
-// drop ends a dial whose packets do not arrive.
-func (n *Network) drop(ctx context.Context, addr string) error {
+// Drop ends a dial whose packets do not arrive.
+func (n *Network) Drop(ctx context.Context, addr string) error {
 	if n.wallClock {
 		return &net.OpError{Op: "dial", Net: "tcp", Addr: simAddr(addr), Err: syscall.EHOSTUNREACH}
 	}

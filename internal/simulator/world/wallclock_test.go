@@ -22,9 +22,8 @@ func TestOnTheWallClockNoDialHangs(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 
-		dial := w.Net.RejectReserved(w.Net.DialContext)
-		for _, addr := range []string{"10.0.0.1:50000", "203.0.113.11:50000", "203.0.113.12:22", "api.example.com:6443"} {
-			if _, err := dial(ctx, "tcp", addr); !errors.Is(err, syscall.EHOSTUNREACH) {
+		for _, addr := range []string{"10.0.0.1:50000", "203.0.113.11:50000", "203.0.113.12:22"} {
+			if _, err := w.Net.DialContext(ctx, "tcp", addr); !errors.Is(err, syscall.EHOSTUNREACH) {
 				t.Errorf("%s: %v", addr, err)
 			}
 		}
