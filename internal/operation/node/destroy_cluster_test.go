@@ -25,7 +25,9 @@ func TestAMixedClusterWithBrokenNodesIsRemoved(t *testing.T) {
 		l, ctx := newCloudLab(t, names...), t.Context()
 		l.BootNodes(t, names...)
 		l.own("control-plane-3", "worker-ours")
-		l.StartEngine(t, operationtest.CrashingEngineOptions())
+		engine := operationtest.CrashingEngineOptions()
+		engine.MinTimeout = 2 * time.Minute // the pace shortens the wait for a boot, but neither probes nor crashes
+		l.StartEngine(t, engine)
 		l.wantRefusal(verb.DestroyCluster, "prod", "does not delete", "--wipe")
 
 		_, err := l.Manager.Assign(ctx, "test", "worker-stray", client.AssignmentChange{Cluster: new(string)})
