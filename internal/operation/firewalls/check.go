@@ -147,8 +147,8 @@ func checkableNodes(plan Plan) (nodes []*checkedNode) {
 	return nodes
 }
 
-// probeAll calls try for the items in parallel, and skips those that the time of a stage does not suffice for. A probe that has
-// started gets its full time, so that silence always means the same.
+// probeAll calls try for the items in parallel, and skips an item if the stage has too little time left.
+// A probe that has started gets its full time, so that silence always means the same.
 func probeAll[T any](ctx context.Context, t probe.Timeouts, items []T, parallel int, try func(context.Context, T)) {
 	lastStart := time.Now().Add(t.Timeout(checkStageTimeout - 2*probe.Query))
 	var g panics.ErrGroup

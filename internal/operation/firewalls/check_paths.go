@@ -99,7 +99,8 @@ func (c *firewallCheck) tryPath(ctx context.Context, p *checkedPath) {
 		} else if err != nil {
 			p.large = client.LargeLost
 		}
-	case p.failure == "" && !p.tunnelIsDown && (talos.IsHandshakeTimeout(err) || c.isConnected(ctx, p)): // the first message of TLS already fills a packet
+	// The first message of TLS already fills a packet.
+	case p.failure == "" && !p.tunnelIsDown && (talos.IsHandshakeTimeout(err) || c.isConnected(ctx, p)):
 		p.large = client.LargeLost
 	default:
 		p.reach, p.large, p.isExplained = client.ReachNo, client.CheckNotTried, !p.to.answers

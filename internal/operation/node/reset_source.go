@@ -58,7 +58,9 @@ func (o *Operations) isOwnConfigURL(source string) bool {
 
 // inferWipeFromClosedPort waits until the server has been up without an API for so long that it cannot have a machine config. It
 // counts probes rather than time, because the server was not observed while the manager was down.
-func (o *Operations) inferWipeFromClosedPort(ctx context.Context, run *workflow.Run, req operation.Request, handshake probe.Handshake, before preResetState) error {
+func (o *Operations) inferWipeFromClosedPort(
+	ctx context.Context, run *workflow.Run, req operation.Request, handshake probe.Handshake, before preResetState,
+) error {
 	s, previous := req.Server, before.RefusedProbes
 	before.RefusedProbes = 0
 	if errors.Is(handshake.Err, syscall.ECONNREFUSED) {

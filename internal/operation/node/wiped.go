@@ -28,7 +28,9 @@ const (
 )
 
 // identifyInMaintenance compares a machine in maintenance mode with the server. Any machine may have taken over the address.
-func (o *Operations) identifyInMaintenance(ctx context.Context, s fleet.Server, handshake probe.Handshake, before preResetState) maintenanceMatch {
+func (o *Operations) identifyInMaintenance(
+	ctx context.Context, s fleet.Server, handshake probe.Handshake, before preResetState,
+) maintenanceMatch {
 	if handshake.Err != nil || handshake.Configured {
 		return matchNone
 	}

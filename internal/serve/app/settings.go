@@ -89,7 +89,8 @@ var List = []Setting{
 	{"chart-mirror", "CHART_MIRROR", "", "Helm chart repository that replaces those of the built-in add-ons", false},
 	{"sync-every", "SYNC_EVERY", "10m", "how often to sync servers from the accounts", false},
 	{"look-every", "LOOK_EVERY", "30s", "how often to check the nodes", false},
-	{"node-timeout", "NODE_TIMEOUT", "3s", "how long a node may take to answer a query, from 3s to 30s; the other timeouts of calls to nodes grow in proportion", false},
+	{"node-timeout", "NODE_TIMEOUT", "3s", "how long a node may take to answer a query, from 3s to 30s; " +
+		"the other timeouts of calls to nodes grow in proportion", false},
 	{"sample-every", "SAMPLE_EVERY", "1m", "how often to sample node usage, from 5s to 5m; 0 disables usage and pod lists", false},
 	{"rescue-ssh-port", "RESCUE_SSH_PORT", "22", "SSH port of the rescue system; change it only for a simulator", false},
 	{"pace", "PACE", "1", "divisor for wait times; timeouts stay at least 30s. Change it only for a simulator with a faster clock", false},

@@ -37,7 +37,7 @@ type cluster struct {
 	membersMu        sync.Mutex // separate from store.mu, which is held during onStoreChange
 	servers          []*apiServer
 	kubelets         map[string]*kubelet // running, by node
-	lastKubelets     map[string]*kubelet // also those that have ended
+	lastKubelets     map[string]*kubelet // includes stopped kubelets
 	missedHeartbeats map[string]int      // consecutive node controller ticks, by node
 	epoch            int                 // incremented when the state is discarded
 }

@@ -15,7 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/watch"
 )
 
-// mirroredResources are those that kubelets, the cloud controller and the CSI driver read.
+// mirroredResources lists what kubelets, the cloud controller and the CSI driver read.
 var mirroredResources = []*resource{
 	nodes, leases, csrs, pods, daemonsets, services, configmaps, secrets, apiServices,
 	volumes, claims, attachments, storageClasses, csiNodes,

@@ -155,7 +155,8 @@ func (s *Site) runningConfigFetcher() patches.RunningConfigFunc {
 	deadline := time.Now().Add(timeout)
 	return func(ctx context.Context, v fleet.Server) ([]byte, error) {
 		if time.Now().After(deadline) {
-			return nil, fleet.Errorf(fleet.Unavailable, "timed out after %s, before this node was queried", page.FormatDuration(timeout)).WithHint("query fewer nodes: talos-manager plan SERVER --running")
+			return nil, fleet.Errorf(fleet.Unavailable, "timed out after %s, before this node was queried", page.FormatDuration(timeout)).
+				WithHint("query fewer nodes: talos-manager plan SERVER --running")
 		}
 		return s.Operations.RunningConfig(ctx, v)
 	}
