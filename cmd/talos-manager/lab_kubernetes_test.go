@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"log/slog"
 	"net/http"
@@ -32,12 +33,22 @@ func newRealKubernetesLab(t *testing.T, pace float64) *lab {
 	k.programs, k.version = realkube.Programs(t)
 	l := newLabWith(t, simulator.Options{
 		World: world.Options{
-			Speed: pace, Logger: slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})),
+			Speed: pace, Logger: slog.New(slog.NewTextHandler(strictLog{t}, &slog.HandlerOptions{Level: slog.LevelWarn})),
 		},
 		NewKubernetes: func(w *world.World) *kubeapi.Kubernetes { return kubeapi.NewReal(w, k.start) },
 	}, 0, 0)
 	l.real = k
 	return l
+}
+
+// strictLog is a test's log. An error in it, such as a crash of a real controller, fails the test.
+type strictLog struct{ t *testing.T }
+
+func (l strictLog) Write(line []byte) (int, error) {
+	if bytes.Contains(line, []byte("level=ERROR")) {
+		l.t.Fail()
+	}
+	return l.t.Output().Write(line)
 }
 
 func (k *realKubernetes) start(ctx context.Context, cluster string, pods http.Handler) (kubeapi.ControlPlane, error) {

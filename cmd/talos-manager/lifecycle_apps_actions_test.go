@@ -45,6 +45,7 @@ func always(*applications) bool { return true }
 func runApplicationsScenario(t *testing.T) {
 	t.Parallel()
 	a := newApplications(newRealLifecycle(t, 0, "go test ./cmd/talos-manager -run TestLifecycle/applications"))
+	a.step("cordon the database's primary", a.cordonPrimary)
 	a.step("reboot the cluster", a.rebootCluster)
 	a.step("reboot at the limit of a PDB", a.rebootAtBudgetLimit)
 	a.step("reboot under a pod that tolerates the cordon", a.rebootUnderTolerantPod)
@@ -61,6 +62,19 @@ func runApplicationsScenario(t *testing.T) {
 
 // resizePool scales the pool from two to three, or back.
 func (a *applications) resizePool() { a.scale(2 + 3 - a.poolSize) }
+
+// cordonPrimary checks that the database switches over, which lets a drain pass its PDB.
+func (a *applications) cordonPrimary() {
+	node := a.podsWhere("role=primary", isHealthy)[0].Spec.NodeName
+	a.kubectl("cordon", node)
+	defer a.kubectl("uncordon", node)
+	a.await(func() error {
+		if primaries := a.podsWhere("role=primary", isHealthy); len(primaries) != 1 || primaries[0].Spec.NodeName == node {
+			return fmt.Errorf("the database has not left %s", node)
+		}
+		return nil
+	})
+}
 
 func (a *applications) rebootCluster() {
 	before := a.bootIDs()

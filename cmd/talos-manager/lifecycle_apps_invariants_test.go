@@ -113,17 +113,17 @@ func (a *applications) checkBudgetsOf(ctx context.Context, stopped corev1.Pod, r
 	}
 }
 
-// maintain runs a reboot, an upgrade or a roll. Unless a fault is injected, it must finish without the user, and the
+// maintain runs a reboot, an upgrade or a roll. Until an injected fault begins, it must finish without the user, and the
 // web application must answer throughout.
 func (a *applications) maintain(action func()) {
-	hasFault, web := a.hasInjectedFault, a.newWebClient()
+	web := a.newWebClient()
 	a.onFailure = func(out string) {
 		switch {
 		case strings.Contains(out, "database-primary"):
 			a.report(maintenanceFinishes, "database-primary", "it stops at the PDB")
 			a.kubectl("delete", "poddisruptionbudget", "database-primary") // so that the rest is tested
 			a.cancelOperations()
-		case !hasFault:
+		case !a.hadFault.Load():
 			a.report(maintenanceFinishes, a.name, "%s", out)
 		}
 	}
@@ -131,7 +131,7 @@ func (a *applications) maintain(action func()) {
 
 	defer a.inBackground(func(ctx context.Context) {
 		for ; ctx.Err() == nil; wait.Sleep(ctx, 20*time.Millisecond) {
-			if err := web.get(ctx); err != nil && ctx.Err() == nil && !hasFault {
+			if err := web.get(ctx); err != nil && ctx.Err() == nil && !a.hadFault.Load() {
 				a.report(webAnswers, "web", "%v, while %v", err, a.activeWork())
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/simulator/hetzner"
@@ -14,10 +15,10 @@ import (
 
 // faults are those of the current step.
 type faults struct {
-	hasInjectedFault bool          // of any kind but faultyNodes
-	killAfter        time.Duration // from the start of the next change; 0: never
-	outage           *outage
-	faultyNodes      sync.Map // by name; the manager is not to blame for their pods and volumes
+	hadFault    atomic.Bool   // an injected fault has begun, of any kind but faultyNodes
+	killAfter   time.Duration // from the start of the next change; 0: never
+	outage      *outage
+	faultyNodes sync.Map // by name; the manager is not to blame for their pods and volumes
 }
 
 // An outage cuts the manager off during a change.
@@ -28,7 +29,8 @@ type outage struct {
 }
 
 func (l *lifecycle) clearFaults() {
-	l.hasInjectedFault, l.killAfter, l.outage = false, 0, nil
+	l.killAfter, l.outage = 0, nil
+	l.hadFault.Store(false)
 	l.faultyNodes.Clear()
 	l.sim.Cloud.ClearFaults()
 }
@@ -44,13 +46,12 @@ func (l *lifecycle) isFaulty(node string) bool {
 func (l *lifecycle) injectFaults() {
 	if l.rand.IntN(4) == 0 {
 		l.killAfter = time.Duration(100+l.rand.IntN(2000)) * time.Millisecond
-		l.hasInjectedFault = true
 	}
 	if l.rand.IntN(4) == 0 {
 		l.loseResponses()
 	}
 	if l.rand.IntN(4) == 0 {
-		l.hasInjectedFault, l.outage = true, &outage{
+		l.outage = &outage{
 			api: pick(l.rand, remoteAPIs...), after: time.Duration(l.rand.IntN(2000)) * time.Millisecond,
 			length: pick(l.rand, 20*time.Second, 3*time.Minute, 15*time.Minute),
 		}
@@ -60,13 +61,13 @@ func (l *lifecycle) injectFaults() {
 // whileCutOff returns an action whose first change begins during an outage of some minutes.
 func (l *lifecycle) whileCutOff(api remoteAPI, action func()) func() {
 	return func() {
-		l.hasInjectedFault, l.outage = true, &outage{api: api, length: 3 * time.Minute}
+		l.outage = &outage{api: api, length: 3 * time.Minute}
 		action()
 	}
 }
 
 func (l *lifecycle) loseResponses() {
-	l.hasInjectedFault = true
+	l.hadFault.Store(true)
 	l.note("the Cloud API loses its first response to each kind of change")
 	for _, route := range []string{
 		"POST /servers", "PUT /servers/*", "DELETE /servers/*", "POST /servers/*/actions/*",
@@ -88,6 +89,7 @@ func (l *lifecycle) interruptIfInjected() bool {
 	l.outage = nil
 	time.Sleep(o.after)
 	l.note("after %s, the manager is cut off from %s for %s", o.after, o.api, o.length)
+	l.hadFault.Store(true)
 	defer l.cutOff(o.api)()
 	l.killIfInjected()
 	time.Sleep(l.sim.World.RealDuration(o.length))
@@ -101,6 +103,7 @@ func (l *lifecycle) killIfInjected() bool {
 	time.Sleep(l.killAfter)
 	l.note("kill -9 serve after %s, and restart it", l.killAfter)
 	l.killAfter = 0
+	l.hadFault.Store(true)
 	l.manager.kill()
 	l.manager.start()
 	return true

@@ -170,6 +170,7 @@ func runAtRandom[M fmt.Stringer](l *lifecycle, seed uint64, all []action[M], mod
 		step(a.name+": "+model.String(), func() {
 			l.injectFaults()
 			a.run(model)
+			l.interruptIfInjected() // if the action had no command that may be interrupted
 		})
 	}
 }
