@@ -106,7 +106,7 @@ func newManagerOf(t *testing.T, api *kubetest.Server) *app.App {
 	must(err)
 
 	api.AggregateRoles(t)
-	k, err := kube.Open(kubetest.Kubeconfig(api.URL, api.CA, api.CA, "admin", "system:masters"), nil)
+	k, err := kube.Open(kubetest.Kubeconfig(api.URL, api.CA, api.CA, "admin", "system:masters"), nil, time.Minute)
 	must(err)
 	defer k.Close()
 	must(k.ApplyRoles(t.Context()))

@@ -95,7 +95,7 @@ func (r *Runner) Kubernetes(ctx context.Context, clusterID string) (*kube.Cluste
 			fallbacks = append(fallbacks, net.JoinHostPort(s.Address(), APIPort))
 		}
 	}
-	return kube.OpenWithTimeout(config, r.ClientDialer(), r.Prober.Timeout(probe.Series), fallbacks...)
+	return kube.Open(config, r.ClientDialer(), r.Prober.Timeout(probe.Series), fallbacks...)
 }
 
 func (r *Runner) cachedKubeconfig(ctx context.Context, cluster fleet.Cluster) ([]byte, error) {
@@ -121,7 +121,7 @@ func (r *Runner) KubernetesAt(ctx context.Context, cluster fleet.Cluster, url st
 	if config, err = kube.WithServer(config, url); err != nil {
 		return nil, err
 	}
-	return kube.OpenWithTimeout(config, r.ClientDialer(), r.Prober.Timeout(probe.Series))
+	return kube.Open(config, r.ClientDialer(), r.Prober.Timeout(probe.Series))
 }
 
 // KubernetesVersionAt queries the version of the cluster's API server at url, without falling back to other addresses.

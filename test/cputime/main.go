@@ -19,6 +19,8 @@ import (
 	"slices"
 	"strings"
 	"text/tabwriter"
+
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 )
 
 const (
@@ -102,12 +104,7 @@ func packageOf(importPath string) string {
 // currentPackage returns the working directory, relative to its module.
 func currentPackage() string {
 	dir, _ := os.Getwd() // without it, the time is still counted
-	for root := dir; root != filepath.Dir(root); root = filepath.Dir(root) {
-		if _, err := os.Stat(filepath.Join(root, "go.mod")); err == nil {
-			return "." + strings.TrimPrefix(dir, root)
-		}
-	}
-	return "."
+	return "." + strings.TrimPrefix(dir, tier.Path("."))
 }
 
 // table holds CPU seconds by row and phase.

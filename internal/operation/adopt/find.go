@@ -297,7 +297,7 @@ func (ad *Adopter) FindNodes(ctx context.Context, talosconfig []byte, address st
 		return nil, err
 	}
 	fallback := net.JoinHostPort(address, operation.APIPort)
-	k, err := kube.OpenWithTimeout(config, ad.ClientDialer(), ad.Prober.Timeout(probe.Series), fallback)
+	k, err := kube.Open(config, ad.ClientDialer(), ad.Prober.Timeout(probe.Series), fallback)
 	if err != nil {
 		return nil, err
 	}

@@ -40,7 +40,7 @@ func tryCredentials(t *testing.T, l *operationtest.Lab, talosconfig, kubeconfig 
 	if kubeconfig, err = kube.WithServer(kubeconfig, "https://"+s.Address()+":6443"); err != nil {
 		t.Fatal(err)
 	}
-	k, err := kube.Open(kubeconfig, l.Dial)
+	k, err := kube.Open(kubeconfig, l.Dial, time.Minute)
 	if err != nil {
 		t.Fatal(err)
 	}

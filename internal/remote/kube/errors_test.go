@@ -57,7 +57,7 @@ func TestAnotherClustersServerIsNotTrusted(t *testing.T) {
 // openKubeconfig opens a kubeconfig on the lab's network.
 func (l *lab) openKubeconfig(config []byte) *kube.Cluster {
 	l.Helper()
-	c, err := kube.Open(config, l.dial)
+	c, err := kube.Open(config, l.dial, callTimeout)
 	if err != nil {
 		l.Fatal(err)
 	}
@@ -79,7 +79,7 @@ func TestAControlPlaneIsTriedWhenTheEndpointDoesNotAnswer(t *testing.T) {
 		l.sim.ServeAPI(ctx, "other", stranger, world.APIServer{Node: "x", Version: "v1.30.0", TLS: other.ServerTLS(), HasQuorum: func() bool { return true }})
 	})
 	for _, fallbacks := range [][]string{{"10.0.0.1:6443"}, {"10.0.0.2:6443", "10.0.0.3:6443", "10.0.0.1:6443"}} {
-		c, err := kube.Open(config, l.dial, fallbacks...)
+		c, err := kube.Open(config, l.dial, callTimeout, fallbacks...)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -89,7 +89,7 @@ func TestAControlPlaneIsTriedWhenTheEndpointDoesNotAnswer(t *testing.T) {
 		}
 	}
 
-	c, err := kube.Open(config, l.dial, "10.0.0.3:6443")
+	c, err := kube.Open(config, l.dial, callTimeout, "10.0.0.3:6443")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -165,7 +165,7 @@ func TestAnUnusableKubeconfigIsInvalid(t *testing.T) {
 		{"it would trust anybody", strings.Replace(good, "certificate-authority-data: ", "insecure-skip-tls-verify: true, x-data: ", 1), "does not verify the server's certificate"},
 	} {
 		t.Run(c.reason, func(t *testing.T) {
-			_, err := kube.Open([]byte(c.config), nil)
+			_, err := kube.Open([]byte(c.config), nil, callTimeout)
 			if fleet.KindOf(err) != fleet.Invalid || !strings.Contains(err.Error(), c.want) {
 				t.Errorf("error %v", err)
 			}

@@ -41,13 +41,8 @@ type Cluster struct {
 
 // Open returns a client for the kubeconfig's current context, without connecting yet. A nil dial uses the default dialer.
 // fallbacks are other host:port addresses of the same API, tried when the kubeconfig's address does not answer at once.
-func Open(kubeconfig []byte, dial Dial, fallbacks ...string) (*Cluster, error) {
-	return OpenWithTimeout(kubeconfig, dial, 10*time.Second, fallbacks...)
-}
-
-// OpenWithTimeout is like Open, with another limit for each API call than 10 s. An API server without etcd quorum
-// holds requests for a minute, which is longer than an operation's time slice.
-func OpenWithTimeout(kubeconfig []byte, dial Dial, timeout time.Duration, fallbacks ...string) (*Cluster, error) {
+// timeout limits each call: without etcd quorum, an API server holds requests for longer than an operation's time slice.
+func Open(kubeconfig []byte, dial Dial, timeout time.Duration, fallbacks ...string) (*Cluster, error) {
 	config, err := clientcmd.RESTConfigFromKubeConfig(kubeconfig)
 	if err != nil {
 		return nil, fleet.Errorf(fleet.Invalid, "read kubeconfig: %w", err)

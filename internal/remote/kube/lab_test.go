@@ -22,6 +22,8 @@ import (
 
 type dialer = func(ctx context.Context, network, addr string) (net.Conn, error)
 
+const callTimeout = 10 * time.Second
+
 // lab is a cluster under test, with its simulated or real surroundings.
 type lab struct {
 	*testing.T
@@ -70,7 +72,7 @@ func (l *lab) open() {
 
 func (l *lab) openAs(user string, groups ...string) *kube.Cluster {
 	l.Helper()
-	c, err := kube.Open(kubetest.Kubeconfig(l.url, l.ca, l.ca, user, groups...), l.dial)
+	c, err := kube.Open(kubetest.Kubeconfig(l.url, l.ca, l.ca, user, groups...), l.dial, callTimeout)
 	if err != nil {
 		l.Fatal(err)
 	}
