@@ -11,11 +11,13 @@ import (
 	"net"
 	"regexp"
 	"sync/atomic"
+	"time"
 
 	"github.com/siderolabs/crypto/x509"
 	"github.com/siderolabs/talos/pkg/machinery/client"
 	clientconfig "github.com/siderolabs/talos/pkg/machinery/client/config"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -101,8 +103,14 @@ func peerFingerprint(s tls.ConnectionState) string {
 	return x509.SPKIFingerprint(s.PeerCertificates[0]).String()
 }
 
+// MaxConnectTime limits a connection attempt with its handshake, whatever the deadline of the call.
+const MaxConnectTime = 30 * time.Second
+
 func dialOptions(dial Dialer) []client.OptionFunc {
-	options := []grpc.DialOption{grpc.WithReadBufferSize(0)} // TLS has a buffer already
+	options := []grpc.DialOption{
+		grpc.WithReadBufferSize(0), // TLS has a buffer already
+		grpc.WithConnectParams(grpc.ConnectParams{Backoff: backoff.DefaultConfig, MinConnectTimeout: MaxConnectTime}),
+	}
 	if dial != nil {
 		options = append(options, grpc.WithContextDialer(
 			func(ctx context.Context, addr string) (net.Conn, error) { return dial(ctx, "tcp", addr) }))

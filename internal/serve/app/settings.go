@@ -413,7 +413,7 @@ func (p *settingsParser) parseNodeTimeout() time.Duration {
 	const name = "node-timeout"
 	d, err := fleet.ParseSpan(p.values[name])
 	if err != nil || d < probe.DefaultTimeout || d > probe.MaxTimeout {
-		p.fail(name, "%q is not a duration from %s to %s", p.values[name], probe.DefaultTimeout, probe.MaxTimeout)
+		p.fail(name, "%q is not a duration from %s to %s, such as 10s", p.values[name], probe.DefaultTimeout, probe.MaxTimeout)
 	}
 	return d
 }
