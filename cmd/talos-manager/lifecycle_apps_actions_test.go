@@ -45,7 +45,6 @@ func always(*applications) bool { return true }
 func runApplicationsScenario(t *testing.T) {
 	t.Parallel()
 	a := newApplications(newRealLifecycle(t, 0, "go test ./cmd/talos-manager -run TestLifecycle/applications"))
-	a.step("cordon the database's primary", a.cordonPrimary)
 	a.step("reboot the cluster", a.rebootCluster)
 	a.step("reboot at the limit of a PDB", a.rebootAtBudgetLimit)
 	a.step("reboot under a pod that tolerates the cordon", a.rebootUnderTolerantPod)
@@ -56,6 +55,7 @@ func runApplicationsScenario(t *testing.T) {
 	a.step("delete the last pool of a location", a.deleteLastPoolOfLocation)
 	a.step("deploy what cannot start", a.deployWhatCannotStart)
 	a.step("power off the node with a volume", a.powerOffNodeWithVolume)
+	a.step("cordon the database's primary", a.cordonPrimary)
 	a.step("recover etcd", a.recoverEtcd)
 	a.wantExpectedFailures(t)
 }
