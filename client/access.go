@@ -17,6 +17,8 @@ type Access struct {
 	Until time.Time `json:"until"`
 
 	Certificate string `json:"certificate,omitempty" doc:"SHA-256 of the client certificate in the file, hex"`
+	ID          string `json:"id,omitempty"`
+	Dismissed   bool   `json:"dismissed,omitempty" doc:"it was renewed or is no longer used, so its expiry causes no warning"`
 }
 
 // NewAccess is the request for GiveAccess: the API, holder, roles and lifetime of a talosconfig or kubeconfig.
@@ -46,4 +48,9 @@ func (c *Client) Accesses(ctx context.Context, cluster string) (List[Access], er
 // GiveAccess issues a talosconfig or kubeconfig with the given roles. The call is recorded in the audit log.
 func (c *Client) GiveAccess(ctx context.Context, cluster string, n NewAccess) (GivenAccess, error) {
 	return call[GivenAccess](ctx, c, http.MethodPost, apiPath("/clusters/%s/access", cluster), nil, n)
+}
+
+// DismissAccess ends the expiry warning of a talosconfig or kubeconfig. The file stays valid until it expires.
+func (c *Client) DismissAccess(ctx context.Context, cluster, id string) (Access, error) {
+	return call[Access](ctx, c, http.MethodPost, apiPath("/clusters/%s/access/%s/dismiss", cluster, id), nil, nil)
 }

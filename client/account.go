@@ -24,6 +24,15 @@ type Account struct {
 	CreatedAt time.Time `json:"createdAt"`
 	CheckedAt time.Time `json:"checkedAt,omitzero"`
 	SyncedAt  time.Time `json:"syncedAt,omitzero"`
+
+	SameCredentials bool          `json:"sameCredentials,omitempty" doc:"after a rotation: the account had these credentials already, so none may be revoked"`
+	OldTokenHolders []TokenHolder `json:"oldTokenHolders,omitempty" doc:"after a rotation: the clusters that need the new token before the old one is revoked"`
+}
+
+// TokenHolder is a cluster whose add-ons have a copy of an account's token.
+type TokenHolder struct {
+	Cluster string `json:"cluster"`
+	Addon   string `json:"addon" doc:"one of the add-ons; upgrading it updates all"`
 }
 
 // NewAccount is the request for AddAccount.

@@ -32,6 +32,7 @@ type Cluster struct {
 	Firewall                bool         `json:"firewall,omitempty" doc:"the firewall is enabled"`
 	Servers                 ServerCounts `json:"servers"`
 	Condition               *Condition   `json:"condition,omitempty" doc:"summary of its health"`
+	HasCauses               bool         `json:"hasCauses,omitempty" doc:"its health lists faults or warnings"`
 	Vitals                  *Vitals      `json:"vitals,omitempty" doc:"state at the last check; absent: not checked yet"`
 	CreatedAt               time.Time    `json:"createdAt"`
 	BootstrapServer         *Ref         `json:"bootstrapServer,omitempty" doc:"control plane that was chosen to bootstrap etcd"`

@@ -22,6 +22,7 @@ type OperationPreview struct {
 	Problems []Problem    `json:"problems,omitempty" doc:"why it would be rejected"`
 
 	Unreachable []string `json:"unreachable,omitempty" doc:"nodes that a rollout would skip because they are unreachable"`
+	Losses      []string `json:"losses,omitempty" doc:"claims whose data would be deleted or stranded, and workloads that could no longer run"`
 }
 
 // TextChange holds a text of the settings before and after an operation.
@@ -38,9 +39,9 @@ func (c *Client) StartOperation(ctx context.Context, kind, ref string, options a
 }
 
 // StartPreviewed is like StartOperation for a preview that the user has confirmed. A rollout then skips only the nodes that the
-// preview named as unreachable.
+// preview named as unreachable, and an operation asks again before any loss that the preview did not name.
 func (c *Client) StartPreviewed(ctx context.Context, preview OperationPreview, ref string, options any) (Operation, error) {
-	query := url.Values{"previewed": {"true"}, "unreachable": preview.Unreachable}
+	query := url.Values{"previewed": {"true"}, "unreachable": preview.Unreachable, "losses": preview.Losses}
 	return call[Operation](ctx, c, http.MethodPost, operationPath(preview.Kind, ref), query, options)
 }
 

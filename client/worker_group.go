@@ -59,6 +59,9 @@ type GroupMember struct {
 type GroupConsent struct {
 	Monthly string   `json:"monthly,omitempty" doc:"net monthly cost from the preview, like 107.97; rejected if the current cost is higher"`
 	Remove  []string `json:"remove,omitempty" doc:"members to remove. This change never deletes any others"`
+	Claims  []string `json:"claims,omitempty" doc:"claims, as namespace/name, whose volumes may be deleted or stranded. For any other, the removal asks first"`
+
+	Workloads []string `json:"workloads,omitempty" doc:"workloads, as namespace/name, that may stay down without the members. For any other, the removal asks first"`
 }
 
 // WorkerGroupChange creates, changes or ends a group. What it leaves out stays as it is.
@@ -93,7 +96,8 @@ type WorkerGroupPlan struct {
 	// Change is the request that says yes to this plan.
 	Change WorkerGroupChange `json:"change" doc:"the request that confirms this plan, with the monthly cost and the members to remove"`
 
-	Currency string `json:"currency,omitempty" doc:"currency of the monthly cost, like EUR"`
+	Currency string   `json:"currency,omitempty" doc:"currency of the monthly cost, like EUR"`
+	HoldData []string `json:"holdData,omitempty" doc:"members whose removal deletes or strands the claims in change"`
 }
 
 // WorkerGroups lists the groups of a cluster. It queries no node and no provider.

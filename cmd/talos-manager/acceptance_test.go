@@ -25,13 +25,13 @@ func TestAcceptance(t *testing.T) {
 
 	t.Run("passes", func(t *testing.T) {
 		a := acceptanceRun{lab: newLab(t, 0, 0), program: program}
-		a.expect(a.token+"\nyes\n", 0, "--- PASS: reboot the application's worker", "\n0 of ")
+		a.expect(a.token+"\nyes\n", 0, "--- PASS: reboot a control plane", "\n0 of ")
 		a.wantServers(5, 0)
 	})
 	t.Run("refuses", func(t *testing.T) {
 		a := acceptanceRun{lab: newLab(t, 0, 0), program: program}
 		a.expect("", 1, "never reads HCLOUD_TOKEN")
-		a.expect(a.token+"\ny\n", 1, "107.44", "a load balancer for 7.49", "nothing was bought")
+		a.expect(a.token+"\ny\n", 1, "107.44", "a load balancer for 6.99", "nothing was bought")
 		a.sim.Cloud.AddNetwork(a.token, "office", "eu-central")
 		a.expect(a.token+"\nyes\n", 1, "not empty", "office")
 		a.wantServers(0, 0)
@@ -71,7 +71,8 @@ func (a acceptanceRun) expect(input string, exitCode int, parts ...string) {
 	defer cancel()
 	report, tmp := filepath.Join(t.TempDir(), "report"), t.TempDir()
 	cmd := exec.CommandContext(ctx, a.program, "-binary", binaryPath(t), "-manifest", exampleApp(t), "-report", report,
-		"-poll", "50ms", "-timeout", waitTimeout.String())
+		"-poll", "50ms", "-timeout", waitTimeout.String(),
+		"-check-firewall=false") // on loopback, the simulator cannot drop a handshake
 	cmd.Env = append(a.managerEnv(), "PATH="+os.Getenv("PATH"), "TMPDIR="+tmp, "HCLOUD_TOKEN="+a.token)
 	cmd.Env = append(cmd.Env, startRefusingProxy(t)...)
 	cmd.Stdin = strings.NewReader(input)

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
@@ -35,13 +36,14 @@ var applicationActions = []action[*applications]{
 	{"restore the manager", 2, always, (*applications).restoreManagerAfterScaling},
 	{"each control plane off", 1, always, (*applications).powerOffEachControlPlane},
 	{"power off the node with a volume", 2, always, (*applications).powerOffNodeWithVolume},
+	{"private link down", 1, always, (*applications).breakPrivateLink},
 	{"hung node", 2, always, (*applications).hangPoolMember},
 	{"deleted at the provider", 2, always, (*applications).deletePoolMember},
 }
 
 func always(*applications) bool { return true }
 
-// runApplicationsScenario shows each expected failure, and what must already work beside them.
+// runApplicationsScenario has a step for each way in which the manager has harmed an application.
 func runApplicationsScenario(t *testing.T) {
 	t.Parallel()
 	a := newApplications(newRealLifecycle(t, 0, "go test ./cmd/talos-manager -run TestLifecycle/applications"))
@@ -55,26 +57,12 @@ func runApplicationsScenario(t *testing.T) {
 	a.step("delete the last pool of a location", a.deleteLastPoolOfLocation)
 	a.step("deploy what cannot start", a.deployWhatCannotStart)
 	a.step("power off the node with a volume", a.powerOffNodeWithVolume)
-	a.step("cordon the database's primary", a.cordonPrimary)
+	a.step("private link down", a.breakPrivateLink)
 	a.step("recover etcd", a.recoverEtcd)
-	a.wantExpectedFailures(t)
 }
 
 // resizePool scales the pool from two to three, or back.
 func (a *applications) resizePool() { a.scale(2 + 3 - a.poolSize) }
-
-// cordonPrimary checks that the database switches over, which lets a drain pass its PDB.
-func (a *applications) cordonPrimary() {
-	node := a.podsWhere("role=primary", isHealthy)[0].Spec.NodeName
-	a.kubectl("cordon", node)
-	defer a.kubectl("uncordon", node)
-	a.await(func() error {
-		if primaries := a.podsWhere("role=primary", isHealthy); len(primaries) != 1 || primaries[0].Spec.NodeName == node {
-			return fmt.Errorf("the database has not left %s", node)
-		}
-		return nil
-	})
-}
 
 func (a *applications) rebootCluster() {
 	before := a.bootIDs()
@@ -296,7 +284,29 @@ func (a *applications) powerOffNodeWithVolume() {
 	a.powerOff(m)
 	a.awaitPending("files")
 	a.checkStatus(statusDelay, "files")
-	a.change(a.verifySize, "server", "poweron", m.Name, "--yes", "--wait")
+
+	a.change(func() error { return nil }, "server", "drain", m.Name, "--yes", "--wait")
+	a.await(a.objectHas("1", "{.status.readyReplicas}", "deployment", "files"))
+	a.note("%s is powered on in the Hetzner Console", m.Name)
+	m.PowerOn()
+	a.await(func() error {
+		if taints := a.kubectl("get", "node", m.Name, "-o", "jsonpath={.spec.taints}"); strings.Contains(taints, "NoExecute") {
+			return fmt.Errorf("%s still has the taints %s", m.Name, taints)
+		}
+		return nil
+	})
+	a.cli("server", "uncordon", m.Name, "--wait")
+}
+
+// breakPrivateLink cuts a node off from the private network. It stays Ready, but the cluster must not count as healthy.
+func (a *applications) breakPrivateLink() {
+	m := a.pickPoolMember()
+	a.note("the private link of %s goes down", m.Name)
+	a.markFaulty(m.Name)
+	m.SetPrivateLinkDown(true)
+	a.wantExit(1, m.Name, "cluster", "health", a.name)
+	m.SetPrivateLinkDown(false)
+	a.awaitCondition("healthy", "")
 }
 
 func (a *applications) restoreManagerAfterScaling() {

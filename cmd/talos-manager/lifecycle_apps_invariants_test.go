@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"regexp"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -118,12 +117,7 @@ func (a *applications) checkBudgetsOf(ctx context.Context, stopped corev1.Pod, r
 func (a *applications) maintain(action func()) {
 	web := a.newWebClient()
 	a.onFailure = func(out string) {
-		switch {
-		case strings.Contains(out, "database-primary"):
-			a.report(maintenanceFinishes, "database-primary", "it stops at the PDB")
-			a.kubectl("delete", "poddisruptionbudget", "database-primary") // so that the rest is tested
-			a.cancelOperations()
-		case !a.hadFault.Load():
+		if !a.hadFault.Load() {
 			a.report(maintenanceFinishes, a.name, "%s", out)
 		}
 	}

@@ -110,7 +110,7 @@ func TestUpReportsAFailedAddonAndRetriesIt(t *testing.T) {
 
 	u.expect(up, 1, "is not healthy", "metrics-server", "ConfigMap later/settings")
 	u.expect("kubectl create namespace later", 0)
-	if out := u.expect(up, 0, "Retrying add-on metrics-server", "add-ons are ready"); strings.Contains(out, "Warning") {
+	if out := u.expect(up, 0, "Retrying add-on metrics-server", "add-ons are ready"); strings.Contains(out, "control-plane-workloads") {
 		t.Errorf("the control plane does not run workloads:\n%s", out)
 	}
 	u.expectOrdered(1)

@@ -23,7 +23,7 @@ func (p *program) clusterAccess() *cobra.Command {
 	return p.newGroupCommand("access", "List and renew issued talosconfigs and kubeconfigs",
 		`Issued talosconfigs and kubeconfigs are valid until they expire. They cannot be revoked individually:
 "cluster rotate-ca" revokes all of them. For short-lived credentials, see "cluster kubeconfig --login" and "talosctl".`,
-		accessList.build(p), p.accessRemaining(), p.accessInfo(), p.accessRenew())
+		accessList.build(p), p.accessRemaining(), p.accessInfo(), p.accessRenew(), p.accessDismiss())
 }
 
 var accessList = listCommand[client.Access]{
@@ -37,9 +37,9 @@ var accessList = listCommand[client.Access]{
 		return "talos-manager cluster talosconfig " + cluster + " --role os:reader --expires 30d"
 	},
 	Write: func(t *term.Table, all []client.Access) {
-		t.Header("FOR", "OPENS", "AS", "ENDS", "FETCHED BY")
+		t.Header("FOR", "OPENS", "AS", "ENDS", "FETCHED BY", "ID")
 		for _, a := range all {
-			t.Row(a.For, a.Opens, strings.Join(a.As, ", "), formatExpiry(t, a.Until), a.By)
+			t.Row(a.For, a.Opens, strings.Join(a.As, ", "), formatExpiry(t, a.Until), a.By, a.ID)
 		}
 	},
 }
@@ -135,7 +135,7 @@ clusters' contexts in the file are not changed. This also works after a CA rotat
 				request.For = issued.For
 			}
 			if !current.isAdmin() {
-				request.For, request.As, request.Lasts = cmp.Or(current.Name, request.For), current.Roles, current.NotAfter.Sub(current.NotBefore).Round(time.Hour).String()
+				request.For, request.As, request.Lasts = cmp.Or(current.Name, request.For), current.Roles, lifetimeOf(current).String()
 			}
 			if err := creds.CheckDestination(file, true); err != nil {
 				return err
@@ -152,7 +152,10 @@ clusters' contexts in the file are not changed. This also works after a CA rotat
 				return err
 			}
 			p.Notef("updated %s with a new certificate for %s", file, cluster)
-			return nil
+			if issued.ID != "" { // an older manager has no IDs
+				_, err = c.DismissAccess(ctx, cluster, issued.ID)
+			}
+			return err
 		}),
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "replace the context even if it seems to belong to another cluster with the same name")
@@ -169,6 +172,29 @@ func findIssuedAccess(ctx context.Context, c *client.Client, cluster string, cur
 		}
 	}
 	return client.Access{}, err
+}
+
+// lifetimeOf rounds away the few minutes by which a certificate is backdated.
+func lifetimeOf(c credentialContext) time.Duration {
+	lifetime := c.NotAfter.Sub(c.NotBefore)
+	return cmp.Or(lifetime.Round(time.Hour), lifetime.Round(time.Second))
+}
+
+func (p *program) accessDismiss() *cobra.Command {
+	return &cobra.Command{
+		Use: "dismiss CLUSTER ID", Short: "End the expiry warning of a talosconfig or kubeconfig",
+		Long:    "End the expiry warning of a file that is no longer used. The warning and the list have its ID. The file stays valid until it expires.",
+		Example: "  talos-manager cluster access dismiss prod ID", Args: expectArgs("CLUSTER", "ID"),
+		ValidArgsFunction: p.completeArgs(clusterNames, false),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			a, err := c.DismissAccess(ctx, args[0], args[1])
+			if err != nil {
+				return err
+			}
+			p.Notef("the expiry of the file of %s no longer causes a warning", a.For)
+			return p.show(a, func(*term.Table) {})
+		}),
+	}
 }
 
 // pointsAtCluster reports whether a context uses the cluster's endpoint or the public address of a control plane. Private

@@ -13,7 +13,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/cli/creds"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/fleet/field"
 )
 
 func (p *program) accountCommand() *cobra.Command {
@@ -102,40 +101,6 @@ func (in *credentialsInput) read(ctx context.Context, p *program, account *clien
 		account.Password, err = p.PromptSecret(ctx, "Robot webservice password: ")
 	}
 	return err
-}
-
-func (p *program) accountRotate() *cobra.Command {
-	var in credentialsInput
-	cmd := &cobra.Command{
-		Use: "rotate ACCOUNT", Short: "Rotate an account's credentials",
-		Long: `Verify and save new credentials, which must list the same servers. Afterward, revoke the old ones at
-Hetzner.
-
-The command reads HCLOUD_TOKEN, or HETZNER_WEBSERVICE_USER and HETZNER_WEBSERVICE_PASSWORD, and prompts for missing
-values. If you omit the user, it stays the same.`,
-		Example: `  talos-manager account rotate cloud --token-stdin < token
-  talos-manager account rotate robot --password-stdin < password`,
-		Args: expectArgs("ACCOUNT"), ValidArgsFunction: p.completeArgs(accountNames, false),
-	}
-	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-		a, err := c.Account(ctx, args[0])
-		if err != nil {
-			return err
-		}
-		n := client.NewAccount{Provider: a.Provider}
-		readStructFlags(cmd.Flags(), &n)
-		if err := in.read(ctx, p, &n, false); err != nil {
-			return err
-		}
-		if a, err = c.RotateAccount(ctx, a.ID, field.Convert[client.Credentials](n)); err != nil {
-			return err
-		}
-		p.Notef("credentials of account %s updated: revoke the old ones at Hetzner now", a.Name)
-		return accountList.showOne(p, a)
-	})
-	in.addFlags(cmd)
-	addStructFlags(cmd, client.Credentials{})
-	return cmd
 }
 
 var accountList = listCommand[client.Account]{

@@ -90,11 +90,16 @@ func (a *addonChange) run(ctx context.Context, c *client.Client, args []string) 
 			return err
 		}
 	}
-	a.wait.since, a.wait.timeout = time.Now(), cmp.Or(a.wait.timeout, addonReadyTimeout)
-	if err = a.follow(ctx, c, cluster, plan); err == nil && a.wait.wait {
-		err = a.awaitReady(ctx, c, cluster, &plan.Addon)
-	}
+	err = a.awaitChange(ctx, c, cluster, &plan)
 	return errors.Join(err, a.showResult(plan))
+}
+
+func (a *addonChange) awaitChange(ctx context.Context, c *client.Client, cluster string, plan *client.AddonPlan) error {
+	a.wait.since, a.wait.timeout = time.Now(), cmp.Or(a.wait.timeout, addonReadyTimeout)
+	if err := a.follow(ctx, c, cluster, *plan); err != nil || !a.wait.wait {
+		return err
+	}
+	return a.awaitReady(ctx, c, cluster, &plan.Addon)
 }
 
 // readValues merges the values files as Helm does. A single file keeps its comments.

@@ -179,6 +179,7 @@ func (p *program) confirmAndApplyFiles(ctx context.Context, c *client.Client, in
 		} else if err := checkConsentFlags(plan.Consent, in.request.GroupConsent); err != nil {
 			return plan, err
 		}
+		approved.Claims, approved.Workloads = plan.Consent.Claims, plan.Consent.Workloads // the user has named their servers
 		saved, applyErr := c.ApplyFiles(ctx, approved)
 		if e, ok := errors.AsType[*client.Error](applyErr); !ok || e.Kind != client.Conflict {
 			return saved, applyErr
@@ -260,7 +261,12 @@ func checkConsentFlags(needed, given client.GroupConsent) error {
 	if len(flags) == 0 {
 		return nil
 	}
-	return fleet.Errorf(fleet.Refused, "nothing was saved: --yes does not confirm ordering or deleting servers").WithHint("to confirm, add %s", strings.Join(flags, " "))
+	err := fleet.Errorf(fleet.Refused, "nothing was saved: --yes does not confirm ordering or deleting servers")
+	if len(needed.Claims) > 0 {
+		return err.WithHint("this deletes or strands the volumes of %s: move their data first. To confirm, add %s",
+			fleet.JoinTruncated(needed.Claims, 10), strings.Join(flags, " "))
+	}
+	return err.WithHint("to confirm, add %s", strings.Join(flags, " "))
 }
 
 // removals names the records that a plan removes, and then the fields, such as patches.

@@ -118,7 +118,7 @@ func (p *program) confirmAndStart(ctx context.Context, c *client.Client, v verb.
 	}
 	w.since = time.Now()
 	return p.startOperations(ctx, c, refs, w, func(ctx context.Context, ref string) (client.Operation, error) {
-		if v.IsRollout() && len(previews) > 0 {
+		if v.ConfirmsPreview() && len(previews) > 0 {
 			return c.StartPreviewed(ctx, previews[slices.Index(refs, ref)].OperationPreview, ref, options)
 		}
 		start := func() (client.Operation, error) { return c.StartOperation(ctx, v.Kind, ref, options) }

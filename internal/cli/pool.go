@@ -20,7 +20,9 @@ const poolHelp = `A node pool keeps a number of identical Cloud workers, named C
 pool, only "pool delete" needs its name.
 
 A change lists the monthly cost and the servers to delete, and asks for confirmation. Nodes are drained and deleted one
-at a time. Auto-repair power-cycles a dead node once, and then replaces it, unless a second node is down too.
+at a time. --yes gives up no volume: name its server with --remove or --allow-delete.
+
+Auto-repair power-cycles a dead node once, and then replaces it, unless a second node is down too.
 
 A paused pool orders, repairs and deletes nothing. After a restore of the manager, all pools are paused.`
 
@@ -31,18 +33,18 @@ var poolActions = map[string]action{
 		`Create a node pool; the default name is "worker"`, "prod db --type cpx32 --location fsn1,nbg1 --count 3 --wait",
 	},
 	"scale": {
-		"CLUSTER [POOL]", "count add remove max-monthly wait timeout",
+		"CLUSTER [POOL]", "count add remove allow-delete max-monthly wait timeout",
 		"Scale a node pool up or down", "prod --count 5 --wait\nprod db --remove prod-db-2",
 	},
 	"update": {
 		"CLUSTER [POOL]", "type location auto-repair-after config schematic label taint remove-label remove-taint " +
-			"roll cancel-roll max-monthly wait timeout",
+			"roll cancel-roll allow-delete max-monthly wait timeout",
 		"Change the settings of a node pool, or replace its servers",
 		"prod db --config postgres --taint dedicated=db:NoSchedule\nprod db --type cpx42 --roll --wait",
 	},
-	"delete": {"CLUSTER POOL", "keep-servers wait timeout", "Delete a node pool and its servers", "prod db --wait"},
+	"delete": {"CLUSTER POOL", "keep-servers allow-delete wait timeout", "Delete a node pool and its servers", "prod db --wait"},
 	"pause":  {"CLUSTER [POOL]", "", "Pause scaling, auto-repair and a roll", "prod db"},
-	"resume": {"CLUSTER [POOL]", "count add remove max-monthly wait timeout", "Resume a paused node pool", "prod db"},
+	"resume": {"CLUSTER [POOL]", "count add remove allow-delete max-monthly wait timeout", "Resume a paused node pool", "prod db"},
 	"show":   {"CLUSTER [POOL]", "wait timeout", "Show a node pool and its servers", "prod db"},
 }
 
@@ -185,6 +187,7 @@ func (p *program) newWorkersCommand() (*workersCommand, *cobra.Command) {
 	f.StringVar(&change.ReplaceAfter, "auto-repair-after", "", "replace a node that is dead this long, or never; initially 30m")
 	f.StringSliceVar(&change.Add, "add", nil, "add this existing Cloud worker to the pool")
 	f.StringSliceVar(&change.Remove, "remove", nil, "delete this member")
+	f.StringSliceVar(&w.allowDelete, "allow-delete", nil, "with --yes: members whose volumes may be deleted or stranded")
 	f.BoolVar(&change.End, "keep-servers", false, "keep the servers as ordinary workers; they are still billed")
 	f.StringVar(&change.Account, "account", "", "Cloud project; default: the project of the cluster's servers")
 	f.StringVar(&change.Monthly, "max-monthly", "", "with --yes: refuse if the pool's net monthly cost exceeds this")
@@ -200,5 +203,6 @@ func (p *program) newWorkersCommand() (*workersCommand, *cobra.Command) {
 	completeFlagValues(cmd, "auto-repair-after", "30m", "2h", "never")
 	p.markServerFlag(cmd, "add", clusterServer)
 	p.markServerFlag(cmd, "remove", clusterServer)
+	p.markServerFlag(cmd, "allow-delete", clusterServer)
 	return w, cmd
 }

@@ -25,6 +25,7 @@ type workersCommand struct {
 	change            client.WorkerGroupChange
 	settings          poolSettingsFlags
 	count             int
+	allowDelete       []string
 	dryRun, confirmed bool
 	wait              waitFlags
 }
@@ -71,7 +72,9 @@ func (w *workersCommand) confirm(ctx context.Context, plan client.WorkerGroupPla
 	deletes := w.change.End || w.change.Delete
 	enablesRepair := w.change.ReplaceAfter != "" && w.change.ReplaceAfter != "never"
 	switch {
-	case w.confirmed || question == "" && !deletes && !enablesRepair:
+	case w.confirmed:
+		return w.checkDataConsent(plan)
+	case question == "" && !deletes && !enablesRepair:
 		return nil
 	case !w.IsInteractive():
 		return fleet.Errorf(fleet.Refused, "nothing was changed: confirmation required, but there is no terminal").
@@ -82,6 +85,18 @@ func (w *workersCommand) confirm(ctx context.Context, plan client.WorkerGroupPla
 		question = "Save node pool " + plan.Name + question
 	}
 	return w.ConfirmYes(ctx, term.WrapText(term.StripControlChars(question)+"?", term.MaxTextWidth-len(" [y/N] y")))
+}
+
+// checkDataConsent refuses to give up the volumes of a member that the user has not named.
+func (w *workersCommand) checkDataConsent(plan client.WorkerGroupPlan) error {
+	// The plan lists the members of --remove first, under the names that it uses.
+	named := slices.Concat(w.allowDelete, plan.Change.Remove[:min(len(w.change.Remove), len(plan.Change.Remove))])
+	if !slices.ContainsFunc(plan.HoldData, func(member string) bool { return !slices.Contains(named, member) }) {
+		return nil
+	}
+	return fleet.Errorf(fleet.Refused, "nothing was changed: --yes does not confirm deleting or stranding the volumes of %s",
+		fleet.JoinTruncated(plan.Change.Claims, 10)).
+		WithHint("move their data first. To give them up, add --allow-delete %s", strings.Join(plan.HoldData, ","))
 }
 
 // describeConsent returns the part of a question that asks for a sum and for removals, with a leading comma.
@@ -95,6 +110,9 @@ func describeConsent(c client.GroupConsent, plans ...client.WorkerGroupPlan) (te
 	}
 	if len(c.Remove) > 0 {
 		text += ", and destroy " + strings.Join(c.Remove, ", ")
+	}
+	if len(c.Claims) > 0 {
+		text += ", giving up the volumes of " + fleet.JoinTruncated(c.Claims, 10)
 	}
 	return text
 }

@@ -53,7 +53,7 @@ func (p *program) printCauses(ctx context.Context, c *client.Client, clusters []
 	health, problems := make([]client.ClusterHealth, len(clusters)), make([]error, len(clusters))
 	var checks sync.WaitGroup
 	for i, cluster := range clusters {
-		if v := cluster.Condition; v != nil && (v.Level == "attention" || v.Level == "broken") {
+		if v := cluster.Condition; cluster.HasCauses || v != nil && (v.Level == "attention" || v.Level == "broken") {
 			checks.Go(func() { health[i], problems[i] = c.ClusterHealth(ctx, cluster.ID) })
 		}
 	}

@@ -62,6 +62,7 @@ type BalancerTarget struct {
 	Name     string `json:"name"`
 	TargetAddress
 	Health      TargetHealth `json:"health,omitempty"`     // "" until the balancer is known to have it
+	Reason      string       `json:"reason,omitempty"`     // why the balancer finds it unhealthy
 	SilentSince time.Time    `json:"silentSince,omitzero"` // its API does not answer the manager, while that of another one does
 }
 
@@ -106,7 +107,9 @@ func (c *Cluster) BalancerSummary() string {
 
 	var names []string
 	for _, t := range s.Targets {
-		if t.Health != TargetHealthy {
+		if t.Health == TargetUnhealthy && t.Reason != "" {
+			t.Name += " (unhealthy: " + t.Reason + ")"
+		} else if t.Health != TargetHealthy {
 			t.Name += fmt.Sprintf(" (%s)", cmp.Or(t.Health, "being added"))
 		}
 		names = append(names, t.Name)

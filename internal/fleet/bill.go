@@ -14,6 +14,8 @@ const CostNote = "Net, at current prices, without traffic and server backups."
 type PriceList struct {
 	Servers map[string]map[string]Price `json:"servers"` // by type and location, without an address
 	IPv4    map[string]Price            `json:"ipv4"`    // by location
+	// Ends has the last day of sale, by type and location, where Hetzner has announced one. A load balancer's location is "".
+	Ends map[string]map[string]time.Time `json:"ends,omitempty"`
 }
 
 // Bill is the cache of a Cloud project's prices and resources. Servers are not part of it, because they have records.

@@ -7,9 +7,10 @@ type Shortage string
 
 // The shortages.
 const (
-	DiskFillsSoon Shortage = "disk-forecast"
-	PodsPending   Shortage = "pending-pods"
-	NoHeadroom    Shortage = "headroom"
+	DiskFillsSoon  Shortage = "disk-forecast"
+	PodsPending    Shortage = "pending-pods"
+	ObjectsWaiting Shortage = "waiting"
+	NoHeadroom     Shortage = "headroom"
 )
 
 // CapacityWarning says that a cluster lacks resources, or soon will.
@@ -24,7 +25,25 @@ type CapacityWarning struct {
 	ServerID string    `json:"server,omitempty"`
 	DaysLeft int       `json:"daysLeft,omitempty"`
 	ScaleUp  ScaleUp   `json:"scaleUp,omitzero"`
+
+	Waiting []WaitingObject `json:"waiting,omitempty"` // the first of Count
 }
+
+// RaisesAlert reports false for a lack of headroom. That can be a choice, so it is a checklist item, which users can dismiss.
+func (w CapacityWarning) RaisesAlert() bool {
+	return w.Kind == DiskFillsSoon || w.Kind == PodsPending || len(w.Waiting) > 0
+}
+
+// WaitingObject is a pod, a claim or a Service that stays Pending, although resources are not what it lacks.
+type WaitingObject struct {
+	Kind      string `json:"kind"` // as kubectl takes it
+	Namespace string `json:"namespace"`
+	Name      string `json:"name"`
+	Reason    string `json:"reason"`
+}
+
+// String returns a name such as "pod default/web-1".
+func (o WaitingObject) String() string { return o.Kind + " " + o.Namespace + "/" + o.Name }
 
 // ScaleUp is a way to add workers: by scaling a node pool, or else by a command.
 type ScaleUp struct {

@@ -58,6 +58,9 @@ const (
 	CodeEndpointUnreachable Code = "endpoint-silent"
 	CodeTokens              Code = "tokens"
 	CodePods                Code = "pods"
+	CodeWorkloads           Code = "workloads"
+	CodePrivateLink         Code = "private-link"
+	CodeController          Code = "controller"
 	CodeOldManager          Code = "old-manager"
 	CodeBug                 Code = "bug"
 )
@@ -104,6 +107,9 @@ var codeDescriptions = map[Code]string{
 	CodeEndpointUnreachable: "the cluster endpoint is unreachable",
 	CodeTokens:              "pods would lose their tokens",
 	CodePods:                "its pods cannot be evicted",
+	CodeWorkloads:           "volumes or workloads depend on it",
+	CodePrivateLink:         "it is cut off from the private network",
+	CodeController:          "its controller manager or scheduler does not stay up",
 	CodeOldManager:          "this version of Talos Manager does not support the operation",
 	CodeBug:                 "a bug in Talos Manager",
 }

@@ -13,21 +13,24 @@ const (
 	FaultAPI         = "kubernetes"
 	FaultEndpoint    = "endpoint"
 	FaultManifest    = "manifest"
-	FaultAddon       = "addon"   // as in "addon hccm"
-	FaultTalos       = "talos"   // a node does not answer
-	FaultVote        = "vote"    // a control plane has no vote in etcd
-	FaultService     = "service" // a Talos service, as in "service kubelet"
-	FaultDiagnostic  = "says"    // Talos itself reports a problem
-	FaultNode        = "node"    // Kubernetes reports a problem with a node
-	FaultDisk        = "disk"    // a file system is filling up
+	FaultAddon       = "addon"      // as in "addon hccm"
+	FaultTalos       = "talos"      // a node does not answer
+	FaultVote        = "vote"       // a control plane has no vote in etcd
+	FaultService     = "service"    // a Talos service, as in "service kubelet"
+	FaultDiagnostic  = "says"       // Talos itself reports a problem
+	FaultNode        = "node"       // Kubernetes reports a problem with a node
+	FaultLink        = "link"       // a node is cut off from the private network
+	FaultController  = "controller" // as in "controller kube-scheduler"
+	FaultDisk        = "disk"       // a file system is filling up
 	FaultCordon      = "cordon"
 	FaultTaint       = "taint"    // a node waits for a cloud controller
 	FaultDatabase    = "database" // etcd's size, alarms or lag
 	FaultCertificate = "certificate"
 	FaultBackup      = "backup"
-	FaultGroup       = "group"  // a group of workers needs a person
-	FaultClock       = "clock"  // a control plane's clock differs from the manager's
-	FaultAccess      = "access" // a person's access, or the CAs that people log in with
+	FaultGroup       = "group"   // a group of workers needs a person
+	FaultProduct     = "product" // Hetzner stops selling something that the cluster would order again
+	FaultClock       = "clock"   // a control plane's clock differs from the manager's
+	FaultAccess      = "access"  // a person's access, or the CAs that people log in with
 )
 
 // FaultStage is how far a fault has escalated. Stages are stored.
@@ -76,6 +79,10 @@ const (
 	DiskFilling        FaultCode = "disk-filling"   // Name, Percent
 	DatabaseLarge      FaultCode = "database-large" // Size, InUse
 	AddonUnready       FaultCode = "addon-unready"
+	TokenRejected      FaultCode = "token-rejected"
+	TokenOutdated      FaultCode = "token-outdated"
+	LinkDown           FaultCode = "link-down"       // Name
+	ControllerDown     FaultCode = "controller-down" // Name, Text
 	DatabaseFull       FaultCode = "database-full"
 	CAExpiring         FaultCode = "ca-expiring"          // Name, At
 	CertExpiring       FaultCode = "certificate-expiring" // Name, At

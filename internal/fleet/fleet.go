@@ -188,3 +188,6 @@ type Schematic struct {
 
 // EventSubjects lists the values of Event.Subject.
 var EventSubjects = []string{"server", "cluster", "account", "config", "schematic", "rule", "operation", "notifier", "token", "login", "settings"}
+
+// HasSecretOf reports whether a has the same token and password as b.
+func (a Account) HasSecretOf(b Account) bool { return a.Token == b.Token && a.Password == b.Password }

@@ -17,6 +17,7 @@ type Grant struct {
 	// Person is the person behind IssuedBy, which may be a token. It is "" if issued before this was recorded.
 	Person      string `json:"person,omitempty"`
 	Certificate string `json:"certificate,omitempty"` // SHA-256 of the client certificate, hex; "" if issued before this was recorded
+	IsDismissed bool   `json:"dismissed,omitempty"`   // it was renewed, or is no longer used, so its expiry needs no warning
 }
 
 // API names the cluster API that a Grant gives access to.

@@ -90,3 +90,6 @@ func (c Cluster) KubernetesProgress(servers []Server) string {
 	}
 	return fmt.Sprintf("%d kubelets differ", differing)
 }
+
+// Controllers returns the components without which no pod is replaced or placed.
+func Controllers() []string { return []string{ControllerManager, Scheduler} }

@@ -40,6 +40,8 @@ type Operation struct {
 	Steps     []OperationStep
 	// Unreachable names the nodes that a rollout's confirmed preview left out. It is nil if the request came without a preview.
 	Unreachable []string
+	// Losses has the claims and workloads that the confirmed preview gave up. It is nil, too, if there was none.
+	Losses []string
 
 	WaitingFor string    // "rescue system to answer SSH"
 	WaitUntil  time.Time // time of the next check

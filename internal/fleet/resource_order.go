@@ -1,6 +1,9 @@
 package fleet
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // Ranges of a network that the manager creates. The addresses after the subnet are free for a vSwitch.
 const (
@@ -60,6 +63,9 @@ func (c *Cluster) Link(o ResourceOrder) {
 	}
 	link.Range = NewNetworkRange
 	c.CloudNetwork, c.Cloud.Network = o.Name, link
+	if o.ProviderID == "" { // an order of an earlier release may be completed when nodes exist
+		c.PrivateNetwork = cmp.Or(c.PrivateNetwork, NewNetworkRange) // so firewalls keep node traffic off public addresses
+	}
 }
 
 // Unlink undoes Link, unless the cluster has been linked to another resource since.
@@ -69,5 +75,8 @@ func (c *Cluster) Unlink(o ResourceOrder) {
 		c.LoadBalancer, c.Cloud.Balancer = "", CloudLink{}
 	case o.Kind == NetworkOrder && c.Cloud.Network.ID == o.ProviderID:
 		c.CloudNetwork, c.Cloud.Network = "", CloudLink{}
+		if c.PrivateNetwork == NewNetworkRange && c.VSwitchID == "" {
+			c.PrivateNetwork = ""
+		}
 	}
 }

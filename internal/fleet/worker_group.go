@@ -44,6 +44,7 @@ type GroupRoll struct {
 	Replaced int       `json:"replaced,omitempty"`
 	Actor    string    `json:"actor,omitempty"`
 	By       Requester `json:"by,omitzero"`
+	Losses   []string  `json:"losses,omitempty"` // see GroupRemoval
 }
 
 // Active reports whether any member has yet to be replaced.
@@ -86,6 +87,7 @@ type GroupRemoval struct {
 	Actor    string    `json:"actor"`
 	At       time.Time `json:"at"`
 	By       Requester `json:"by,omitzero"`
+	Losses   []string  `json:"losses,omitempty"` // the claims and workloads that the user has given up
 }
 
 // GroupSilence is the time for which the manager has watched one member being silent, without a gap.

@@ -126,6 +126,18 @@ func kubernetesSubnets(c config.Provider) []netip.Prefix {
 	return slices.Concat(c.K8sNetworkConfig().PodCIDRs(), c.K8sNetworkConfig().ServiceCIDRs())
 }
 
+// CIDRs are the address ranges of a cluster.
+type CIDRs struct{ Pods, Services []netip.Prefix }
+
+// KubernetesCIDRs returns those of a machine config.
+func KubernetesCIDRs(machineConfig []byte) (CIDRs, error) {
+	c, err := loadConfig(machineConfig)
+	if err != nil || c.K8sNetworkConfig() == nil {
+		return CIDRs{}, err
+	}
+	return CIDRs{c.K8sNetworkConfig().PodCIDRs(), c.K8sNetworkConfig().ServiceCIDRs()}, nil
+}
+
 // CheckNoOverlap refuses a machine config whose pod or service subnets overlap the private network.
 func CheckNoOverlap(machineConfig []byte, network netip.Prefix) error {
 	c, err := loadConfig(machineConfig)

@@ -125,6 +125,9 @@ func (m *Manager) CheckSecondToken(ctx context.Context, t fleet.SharedToken) err
 	}
 	account.Token = t.Token
 	seen, err := m.listServerIDs(ctx, account)
+	if err == nil {
+		err = m.checkWritable(ctx, account)
+	}
 	if fleet.KindOf(err) == fleet.Unavailable {
 		return err
 	}
@@ -180,4 +183,24 @@ func (m *Manager) hasOutdatedToken(ctx context.Context, a fleet.Addon) bool {
 	}
 	account, err := m.Store.Account(rights.Unscoped(ctx), a.AccountID)
 	return err == nil && account.Token != a.Token
+}
+
+// OldTokenHolders lists the clusters whose managed add-ons have a copy of an earlier token of the account.
+func OldTokenHolders(ctx context.Context, st *store.Store, account fleet.Account) (all []client.TokenHolder, err error) {
+	clusters, err := st.Clusters(ctx)
+	for _, c := range clusters {
+		addons, err := st.Addons(ctx, c.ID)
+		if err != nil {
+			return nil, err
+		}
+		SortAddons(addons)
+		i := slices.IndexFunc(addons, func(a fleet.Addon) bool {
+			isCopy := a.AccountID == account.ID && a.Token != "" && !a.IsSecondToken
+			return isCopy && a.Token != account.Token && a.IsManaged() && a.State != fleet.AddonRemoving
+		})
+		if i >= 0 {
+			all = append(all, client.TokenHolder{Cluster: c.Name, Addon: addons[i].Name})
+		}
+	}
+	return all, err
 }

@@ -51,10 +51,17 @@ func (m *Manager) Addons(ctx context.Context, clusterRef string) (list []client.
 		if m.hasOutdatedToken(ctx, a) {
 			out.Warnings = append(out.Warnings, "the account's token was rotated: upgrade the add-on to use the new one")
 		}
-		out.Warnings = append(out.Warnings, m.firewallWarnings(ctx, c, a)...)
+		out.Warnings = slices.Concat(out.Warnings, m.firewallWarnings(ctx, c, a), kubernetesWarnings(c, a))
 		list = append(list, out)
 	}
 	return list, nil
+}
+
+func kubernetesWarnings(c fleet.Cluster, a fleet.Addon) []string {
+	if b, _ := addon.Lookup(a.Name); a.IsManaged() {
+		return b.KubernetesWarnings(a.Version, c.KubernetesVersion)
+	}
+	return nil
 }
 
 // firewallWarnings warns if the cloud controller's load balancers cannot reach the nodes.

@@ -51,6 +51,14 @@ func (a *applier) changeCredentials(ctx context.Context, account fleet.Account) 
 	if err := a.m.checkNewCredentials(ctx, account); err != nil {
 		return err
 	}
+	holders, err := OldTokenHolders(ctx, a.m.Store, account)
+	if err != nil {
+		return err
+	}
+	for _, h := range holders {
+		a.warn("token", fleet.Errorf(fleet.Invalid, "the add-ons of cluster %s hold the old token", h.Cluster).
+			WithHint("before you revoke it: %s", fleet.Command("addon upgrade", h.Cluster, h.Addon, "--share-token")))
+	}
 	a.after.accounts[account.ID] = account
 	a.addWrite(func(ctx context.Context, e *store.Edit) error { return e.UpdateAccount(ctx, account) })
 	a.addEvent("account.rotate", "account", account.ID, "rotated the credentials of "+account.Name)

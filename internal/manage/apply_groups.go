@@ -194,6 +194,10 @@ func (a *applier) addGroupPlan(p *groupPlan) {
 	a.groupPlans = append(a.groupPlans, p)
 	a.plan.Groups = append(a.plan.Groups, p.describe())
 	a.plan.Consent.Remove = append(a.plan.Consent.Remove, p.consent().Remove...)
+	a.plan.Consent.Claims = append(a.plan.Consent.Claims, p.consent().Claims...)
+	a.plan.Consent.Workloads = append(a.plan.Consent.Workloads, p.consent().Workloads...)
+	p.request.Claims = lists.Filter(p.consent().Claims, func(claim string) bool { return slices.Contains(a.request.Claims, claim) })
+	p.request.Workloads = lists.Filter(p.consent().Workloads, func(w string) bool { return slices.Contains(a.request.Workloads, w) })
 	if p.monthly != (fleet.Price{}) {
 		a.monthly = a.monthly.Add(p.monthly.Rounded()) // the sum of the sums that people see
 		a.plan.Consent.Monthly = a.monthly.Net

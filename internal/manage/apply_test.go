@@ -325,6 +325,9 @@ type runningNode struct {
 	name string
 }
 
-func (h runningNode) RunsConfiguredTalos(_ context.Context, s fleet.Server) bool {
-	return s.Name == h.name
+func (h runningNode) RunsConfiguredTalos(_ context.Context, s fleet.Server) fleet.ProbeResult {
+	if s.Name == h.name {
+		return fleet.ProbeYes
+	}
+	return fleet.ProbeNo
 }

@@ -75,7 +75,7 @@ func (m *Manager) readBill(ctx context.Context, accountID string, records costRe
 	if bill.Prices, resources, err = p.Driver.Billed(ctx); err != nil || len(resources) == 0 {
 		return bill, err
 	}
-	use, err := p.loadResourceUse(ctx, "")
+	use, err := p.loadUseAndClaims(ctx, m.OpenWorkloads, resources)
 	if err != nil {
 		return bill, err
 	}
@@ -105,10 +105,10 @@ func (use resourceUse) ownerOf(r provider.Resource, clusters []fleet.Cluster) st
 			return c.ID
 		}
 	}
-	if use.isOrphaned(r) {
+	if use.isOrphaned(r) && use.claims.describeDoubt(r) == "" {
 		return fleet.OwnerOrphaned
 	}
-	owner := use.clusterOf[r.ServerID]
+	owner := cmp.Or(use.clusterOf[r.ServerID], use.claims.claimantOf(r).ID)
 	for _, target := range r.Targets {
 		owner = cmp.Or(owner, use.clusterOf[target])
 	}

@@ -51,10 +51,22 @@ func (m *Manager) checkNewCredentials(ctx context.Context, a fleet.Account) erro
 	if err != nil {
 		return err
 	}
-	if err := driver.Check(ctx); err != nil {
+	if err = driver.Check(ctx); err == nil {
+		err = m.checkWritable(ctx, a)
+	}
+	if err != nil {
 		return fleet.Errorf(fleet.KindOf(err), "the new credentials of account %s: %w", a.Name, err).WithHint("%s", fleet.AdviceOf(err))
 	}
 	return m.checkListsKnownServers(ctx, a, driver)
+}
+
+// checkWritable rejects a token that may only read. It would pass every check, and fail at the next repair.
+func (m *Manager) checkWritable(ctx context.Context, a fleet.Account) error {
+	driver, err := m.Drivers.New(a)
+	if cloud, ok := driver.(provider.WriteChecker); ok {
+		return cloud.CheckWritable(ctx)
+	}
+	return err
 }
 
 // checkListsKnownServers rejects credentials that list none of the servers from the account's last sync.

@@ -137,6 +137,16 @@ func (m *Manager) newTalosconfig(ctx context.Context, c *fleet.Cluster, req Gran
 	return machineconfig.TalosconfigWithRoles(c, req.Roles, req.Lifetime, endpoints, node)
 }
 
+// DismissGrant ends the warning about the expiry of a talosconfig or kubeconfig. The file stays valid until then.
+func DismissGrant(ctx context.Context, st *store.Store, actor string, c fleet.Cluster, id string) (fleet.Grant, error) {
+	g, err := st.DismissGrant(ctx, c.ID, id)
+	if err != nil {
+		return g, err
+	}
+	text := fmt.Sprintf("no expiry warning for the %s certificate of %s in %s", g.API.Title(), g.Holder, c.Name)
+	return g, st.Audit(ctx, actor, "cluster.dismiss-access", "cluster", c.ID, text)
+}
+
 // RecordAdminKubeconfig records who holds an admin kubeconfig that a control plane has issued.
 func (m *Manager) RecordAdminKubeconfig(ctx context.Context, actor string, c fleet.Cluster, config []byte) error {
 	return m.recordGrant(ctx, actor, c, GrantRequest{API: fleet.KubernetesAPI, Roles: []string{"system:masters"}}, config)

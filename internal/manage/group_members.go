@@ -275,34 +275,3 @@ func (m GroupMember) isTargetOf(op fleet.Operation) bool {
 	}
 	return m.State == client.MemberLeaving && op.ServerID != "" && op.ServerID == m.Server.ID
 }
-
-// chooseRemovals returns the n members that are missed least: those without a working node, then those without volumes of pods,
-// awaiting a roll, of a former type, in the fullest location, and the newest.
-func chooseRemovals(members []GroupMember, n int, g fleet.WorkerGroup, volumes map[string][]string) (chosen []GroupMember) {
-	members = slices.Clone(members)
-	states := []string{client.MemberFailed, client.MemberNotReady, client.MemberOrdered, client.MemberJoining, client.MemberReady}
-	for range min(n, len(members)) {
-		inLocation := map[string]int{}
-		for _, m := range members {
-			inLocation[m.Server.Location]++
-		}
-		next := slices.MinFunc(members, func(a, b GroupMember) int {
-			return cmp.Or(
-				cmp.Compare(slices.Index(states, a.State), slices.Index(states, b.State)),
-				cmp.Compare(len(volumes[a.Server.Hostname()]), len(volumes[b.Server.Hostname()])),
-				falseFirst(!g.Roll.Includes(a.ID), !g.Roll.Includes(b.ID)),
-				falseFirst(a.Server.Product == g.Type, b.Server.Product == g.Type),
-				cmp.Compare(inLocation[b.Server.Location], inLocation[a.Server.Location]),
-				fleet.CompareNames(b.Name, a.Name),
-			)
-		})
-		chosen = append(chosen, next)
-		members = slices.DeleteFunc(members, func(m GroupMember) bool { return m.ID == next.ID })
-	}
-	return chosen
-}
-
-func falseFirst(a, b bool) int {
-	rank := map[bool]int{true: 1}
-	return rank[a] - rank[b]
-}

@@ -29,10 +29,9 @@ type groupPlan struct {
 	request        client.WorkerGroupChange
 	staying        []GroupMember // the members that count afterwards
 	added, removed []GroupMember
-	refused        []GroupMember       // orders without a server, which new ones with the new settings replace
-	monthly        fleet.Price         // of the whole group; zero if no price needs a yes
-	volumes        map[string][]string // by node
-	volumesErr     error
+	refused        []GroupMember // orders without a server, which new ones with the new settings replace
+	monthly        fleet.Price   // of the whole group; zero if no price needs a yes
+	alreadyLeaving []GroupMember
 	purchase       *Purchase // its next server, if the change orders one or chooses another type or location
 	detached       []DetachedMember
 	justLeft       []GroupMember // the detached members that the pool's loop has not noticed yet
@@ -40,6 +39,7 @@ type groupPlan struct {
 	rolled         []GroupMember // staying members whose replacement needs consent
 	largerType     string        // of a rolled member, if it has more CPU or memory than its successor
 	current        fleet.Price   // like monthly, but with each member at its own type
+	groupWorkloads
 
 	records *store.Records
 	// The rest is zero for files, which stage assignments themselves.
@@ -102,7 +102,8 @@ func (m *Manager) planGroup(
 	if err := m.planRemovals(ctx, p); err != nil {
 		return nil, err
 	}
-	m.planRoll(ctx, p)
+	p.planRoll()
+	m.assessRemovals(ctx, p)
 	return p, m.planPrice(ctx, p, account)
 }
 
@@ -116,6 +117,8 @@ func (p *groupPlan) sortMembers(members []GroupMember) {
 		case m.HasLeft && m.Order.ID != "" && !p.old.IsRemoving(m.ID):
 			p.justLeft = append(p.justLeft, m)
 			p.detached = append(p.detached, DetachedMember{fleet.DetachedMember{OrderID: m.ID}, m.Name})
+		case !m.HasLeft:
+			p.alreadyLeaving = append(p.alreadyLeaving, m)
 		}
 	}
 }
@@ -243,13 +246,7 @@ func (m *Manager) planRemovals(ctx context.Context, p *groupPlan) error {
 	if p.isRolling() && p.group.Count >= max(1, p.old.Count) { // the roll removes its extra server itself
 		surplus = max(0, surplus-1)
 	}
-	if surplus+len(p.removed) > 0 {
-		p.volumes, p.volumesErr = m.LocalVolumes(ctx, p.cluster.ID)
-	}
-	for _, member := range chooseRemovals(p.staying, surplus, p.group, p.volumes) {
-		p.remove(member)
-	}
-	return nil
+	return m.removeSurplus(ctx, p, surplus)
 }
 
 func (p *groupPlan) remove(member GroupMember) {
@@ -295,6 +292,7 @@ func (p *groupPlan) describe() client.WorkerGroupPlan {
 		out.Change.Count = new(p.group.Count)
 	}
 	out.Change.Add = slices.Concat(p.request.Add, p.resume.proposed)
+	out.HoldData, _ = p.dataAtRisk()
 	out.Change.Replace = memberNames(p.rolled)
 	out.Does = slices.Concat(
 		p.describeSettings(), p.describeNodeSettings(), p.describePause(), p.describeRoll(), p.describeMembers(), p.describeCost(),
@@ -309,6 +307,8 @@ func (p *groupPlan) consent() (c client.GroupConsent) {
 	for _, m := range p.removed {
 		c.Remove = append(c.Remove, m.ref())
 	}
+	_, c.Claims = p.dataAtRisk()
+	c.Workloads = p.stoppedWorkloads()
 	return c
 }
 
@@ -362,15 +362,13 @@ func (p *groupPlan) describeMembers() (all []string) {
 		default:
 			all = append(all, fmt.Sprintf("%s (%s) will be deleted, with all data on its disk.", m.Name, m.State))
 		}
-		if volumes := p.volumes[m.Server.Hostname()]; len(volumes) > 0 {
-			all = append(all, "These local volumes are lost with "+m.Name+": "+fleet.JoinTruncated(volumes, 5)+".")
-		}
+		all = append(all, p.impacts[m.ID].Warnings()...)
 	}
 	for _, m := range p.refused {
 		all = append(all, "The unfilled order for "+m.Name+" ("+m.Order.Type+") is cancelled.")
 	}
-	if p.volumesErr != nil {
-		all = append(all, "Could not check Kubernetes for local volumes on these disks.")
+	if p.snapshotErr != nil {
+		all = append(all, "Could not check Kubernetes for volumes and pods. Each removal waits for it, and asks before it loses any.")
 	}
 	return all
 }

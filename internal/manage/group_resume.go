@@ -163,7 +163,12 @@ func (p *groupPlan) readopt(listed provider.Server, s fleet.Server) {
 // checkNoneRuns refuses to order duplicates of former members that run, but that the records do not have as nodes.
 func (m *Manager) checkNoneRuns(ctx context.Context, p *groupPlan, unrecorded []provider.Server) error {
 	for _, s := range (provider.Listing{Servers: unrecorded}).Records(fleet.HetznerCloud) {
-		if m.RunsConfiguredTalos(ctx, s) {
+		switch m.RunsConfiguredTalos(ctx, s) {
+		case fleet.ProbeUnknown:
+			return fleet.Errorf(fleet.Refused, "node pool %s stays paused: %s does not answer, and may be a member", p.group.Name, s.Name).
+				WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).
+				WithHint("check whether a firewall blocks the manager. If nothing needs the server, power it off. Then try again")
+		case fleet.ProbeYes:
 			return fleet.Errorf(fleet.Refused, "node pool %s stays paused: %s is running, but is not a known node of %s", p.group.Name, s.Name, p.cluster.Name).
 				WithHint("run %s and %s, then try again. If it belongs to another cluster, adopt it there or rename it",
 					fleet.Command("server sync", ""), fleet.Command("cluster adopt", p.cluster.Name))

@@ -12,7 +12,7 @@ import (
 
 // planRoll chooses the members that a roll replaces. Repeating the request continues a roll. So does resuming its pool,
 // which needs consent again, because the disks may have gained data since.
-func (m *Manager) planRoll(ctx context.Context, p *groupPlan) {
+func (p *groupPlan) planRoll() {
 	roll := &p.group.Roll
 	roll.Members = lists.Filter(roll.Members, func(id string) bool {
 		return !slices.ContainsFunc(p.removed, func(m GroupMember) bool { return m.ID == id })
@@ -30,9 +30,6 @@ func (m *Manager) planRoll(ctx context.Context, p *groupPlan) {
 		}
 	}
 	p.rolled = lists.Filter(p.staying, func(m GroupMember) bool { return roll.Includes(m.ID) })
-	if len(p.rolled) > 0 {
-		p.volumes, p.volumesErr = m.LocalVolumes(ctx, p.cluster.ID)
-	}
 }
 
 // checkVolumesCanFollow refuses a roll that would strand pods: a volume attaches only to servers in its own location.
@@ -49,7 +46,7 @@ func (p *groupPlan) checkVolumesCanFollow(ctx context.Context, driver provider.D
 		i := slices.IndexFunc(moving, func(m GroupMember) bool { return m.Server.ProviderID == r.ServerID })
 		if r.Kind == provider.Volume && i >= 0 {
 			return fleet.Errorf(fleet.Refused, "%s uses %s, which cannot leave %s", moving[i].Name, r.Title(), r.Location).
-				WithHint("keep %s among the pool's locations, or first move or stop the volume's pod", r.Location)
+				WithHint("keep %s among the pool's locations, or first copy its data to a volume elsewhere and delete its claim", r.Location)
 		}
 	}
 	return err

@@ -261,10 +261,12 @@ func (p *groupPlan) write(ctx context.Context, e *store.Edit, actor string, now 
 		}
 	}
 	for _, m := range p.removed {
-		g.Removals = append(g.Removals, fleet.GroupRemoval{MemberID: m.ID, Actor: actor, At: now, By: store.RequesterOf(ctx)})
+		g.Removals = append(g.Removals, fleet.GroupRemoval{
+			MemberID: m.ID, Actor: actor, At: now, By: store.RequesterOf(ctx), Losses: p.acceptedLosses(),
+		})
 	}
 	if len(p.rolled) > 0 {
-		g.Roll.Actor, g.Roll.By = actor, store.RequesterOf(ctx)
+		g.Roll.Actor, g.Roll.By, g.Roll.Losses = actor, store.RequesterOf(ctx), p.acceptedLosses()
 	}
 	if err := withdrawOrders(ctx, e, slices.Concat(p.removed, p.refused), now); err != nil {
 		return err
@@ -299,6 +301,9 @@ func (p *groupPlan) auditText() string {
 	}
 	for _, m := range p.rolled {
 		text += "; replaces " + m.Name
+	}
+	if len(p.request.Claims) > 0 {
+		text += "; gives up the claims " + strings.Join(p.request.Claims, ", ")
 	}
 	if p.monthly != (fleet.Price{}) {
 		text += fmt.Sprintf("; confirmed %s per month", p.monthly)

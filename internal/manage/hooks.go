@@ -14,7 +14,7 @@ type Hooks interface {
 	// ProbeNewlyAssigned finds out whether a server already runs as a node of its cluster, and returns its new record.
 	ProbeNewlyAssigned(ctx context.Context, s fleet.Server) fleet.Server
 	// RunsConfiguredTalos probes whether a server runs as a node of any cluster.
-	RunsConfiguredTalos(ctx context.Context, s fleet.Server) bool
+	RunsConfiguredTalos(ctx context.Context, s fleet.Server) fleet.ProbeResult
 	SendTestMessage(ctx context.Context, n fleet.Notifier) error
 	// BindRights grants permissions to their group in a cluster's Kubernetes.
 	BindRights(ctx context.Context, clusterID string, r fleet.KubernetesRights) error
@@ -22,8 +22,8 @@ type Hooks interface {
 	PrepareRoles(ctx context.Context, c fleet.Cluster)
 	// WithApproval calls do unless the change lacks an approval; see operation.Runner.WithApproval.
 	WithApproval(ctx context.Context, actor, clusterID, action, what, loss string, do func(context.Context) error) error
-	// LocalVolumes returns the PersistentVolumes on the disks of a cluster's nodes, by node.
-	LocalVolumes(ctx context.Context, clusterID string) (map[string][]string, error)
+	// OpenWorkloads connects to the Kubernetes API of a bootstrapped cluster.
+	OpenWorkloads(ctx context.Context, clusterID string) (Workloads, error)
 	// CheckPurchase refuses a Cloud server that could not join its cluster.
 	CheckPurchase(ctx context.Context, p Purchase) error
 	// PreviewAddon renders an add-on, and returns the objects and notes of its plan. It changes nothing.

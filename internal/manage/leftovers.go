@@ -73,7 +73,7 @@ func (m *Manager) leftoversOf(ctx context.Context, a fleet.Account) (items []cli
 	if err != nil {
 		return nil, err
 	}
-	resources, err := p.OrphanedResources(ctx)
+	resources, err := p.orphanedResources(ctx, m.OpenWorkloads)
 	if err != nil {
 		return nil, err
 	}
@@ -90,10 +90,10 @@ func (m *Manager) leftoversOf(ctx context.Context, a fleet.Account) (items []cli
 			items = append(items, serverLeftover(a, s.Server, s.order, priceOfServer(catalog, s.Server)))
 		}
 	}
-	for _, r := range slices.Concat(former, resources) {
+	for _, r := range former {
 		items = append(items, resourceLeftover(a, r))
 	}
-	return items, nil
+	return append(items, resources...), nil
 }
 
 // loadUse returns a function that reports whether an order's server belongs to a cluster, or is on its way into one.
@@ -147,7 +147,7 @@ func resourceLeftover(a fleet.Account, r provider.Resource) client.Leftover {
 	case provider.WholeServer:
 		l.Next = "it was a node, and the manager did not create it; " + l.Next
 	case provider.Volume:
-		l.Next = "a pod that is not running may still claim it; " + l.Next
+		l.Next = "no running cluster of this manager claims it, but a backup or another cluster may; " + l.Next
 	}
 	return l
 }

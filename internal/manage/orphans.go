@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/base/panics"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
@@ -15,15 +16,30 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// OrphanedResources lists the project's resources, other than servers, that no cluster uses.
-func (p *Project) OrphanedResources(ctx context.Context) ([]provider.Resource, error) {
+// orphanedResources lists the project's resources, other than servers, that no cluster is known to use.
+func (p *Project) orphanedResources(ctx context.Context, open OpenWorkloadsFunc) (items []client.Leftover, err error) {
 	ctx = rights.Unscoped(ctx) // other clusters may use a resource
 	resources, err := p.Driver.Resources(ctx)
 	if err != nil {
 		return nil, err
 	}
+	use, err := p.loadUseAndClaims(ctx, open, resources)
+	for _, r := range lists.Filter(resources, use.isOrphaned) {
+		item := resourceLeftover(p.Account, r)
+		if doubt := use.claims.describeDoubt(r); doubt != "" {
+			item.Next = doubt + "; list again when it responds"
+		}
+		items = append(items, item)
+	}
+	return items, err
+}
+
+func (p *Project) loadUseAndClaims(ctx context.Context, open OpenWorkloadsFunc, all []provider.Resource) (resourceUse, error) {
 	use, err := p.loadResourceUse(ctx, "")
-	return slices.DeleteFunc(resources, func(r provider.Resource) bool { return !use.isOrphaned(r) }), err
+	if err == nil {
+		use.claims, err = p.readVolumeClaims(ctx, open, "", all, use.isOrphaned)
+	}
+	return use, err
 }
 
 // resourceUse holds what the records know about the users of a project's resources.
@@ -33,6 +49,7 @@ type resourceUse struct {
 	linkedElsewhere map[resourceKey]bool // the same, but true for any cluster other than withoutCluster
 	privateIPs      map[string]bool      // of the servers that are not retired
 	clusterOf       map[string]string    // cluster IDs, by the provider IDs and addresses of their servers
+	claims          volumeClaims
 }
 
 type resourceKey struct {
@@ -79,6 +96,12 @@ func (p *Project) loadResourceUse(ctx context.Context, withoutCluster string) (r
 		}
 	}
 
+	for _, o := range orders { // an unfilled order still needs them
+		if o.State.IsOpen() && o.ClusterID != withoutCluster {
+			hasServers[o.ClusterID] = hasServers[o.ClusterID] || o.State.IsUnfinished()
+		}
+	}
+
 	clusters, err := p.store.Clusters(ctx)
 	for _, c := range clusters {
 		// Hetzner's IDs are unique across projects, and two accounts may share a project.
@@ -92,6 +115,8 @@ func (p *Project) loadResourceUse(ctx context.Context, withoutCluster string) (r
 
 func (use resourceUse) isOrphaned(r provider.Resource) bool {
 	switch {
+	case use.claims.claimantOf(r).ID != "":
+		return false
 	case r.Kind == provider.Certificate:
 		return len(r.Balancers) == 0
 	case r.Kind == provider.Balancer, r.Kind == provider.CloudNetwork:
@@ -175,10 +200,14 @@ func (m *Manager) markRunningNodes(ctx context.Context, a fleet.Account, items [
 			continue
 		}
 		probes.Go(func() {
-			if !m.RunsConfiguredTalos(ctx, servers[j]) {
+			switch m.RunsConfiguredTalos(ctx, servers[j]) {
+			case fleet.ProbeNo:
 				return
+			case fleet.ProbeYes:
+				item.Next = "it is still a running node, possibly with pods. Reassign it to its cluster, or power it off"
+			case fleet.ProbeUnknown:
+				item.Next = "it does not answer, so it may be a running node. Check whether a firewall blocks the manager"
 			}
-			item.Next = "it is still a running node, possibly with pods. Reassign it to its cluster, or power it off"
 			if item.Kind == client.IdleServer {
 				item.Kind = client.DetachedNode
 			}

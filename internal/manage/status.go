@@ -160,3 +160,6 @@ func FilterByCondition(ctx context.Context, s *store.Store, f *store.ServerFilte
 	}
 	return err
 }
+
+// HasCauses reports whether a cluster has a fault, even one that leaves it healthy. It ignores capacity warnings.
+func (s FleetStatus) HasCauses(c fleet.Cluster) bool { return len(s.causes()[c.ID]) > 0 }

@@ -58,6 +58,15 @@ func (r *Runner) Enqueue(ctx context.Context, req workflow.Request) (fleet.Opera
 	return r.Engine.Enqueue(ctx, req)
 }
 
+// StartApproved is like Start for the manager's own work, which either has a second person's yes or needs none.
+// losses are those that the user has accepted.
+func (r *Runner) StartApproved(ctx context.Context, actor, kind, ref string, options []byte, losses ...string) (fleet.Operation, error) {
+	return r.start(ctx, actor, kind, ref, options, func(ctx context.Context, req workflow.Request) (fleet.Operation, error) {
+		req.Losses = append([]string{}, losses...) // nil would accept whatever the operation finds
+		return r.Engine.Enqueue(ctx, req)
+	})
+}
+
 // approvalCluster returns the ID of the cluster in which op needs approval before it begins, or "" if it needs none.
 func (r *Runner) approvalCluster(ctx context.Context, op fleet.Operation, input []byte) (string, error) {
 	var s fleet.Server

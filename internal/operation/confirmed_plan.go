@@ -8,14 +8,31 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-const unreachableKey workflow.Key[[]string] = "unreachable"
+// What the question of an operation has named.
+const (
+	unreachableKey workflow.Key[[]string] = "unreachable"
+	namedLossesKey workflow.Key[[]string] = "named losses"
+)
 
-// StartPreviewed is like Start after the user has confirmed a preview. unreachable names the nodes that the preview left out.
-func (r *Runner) StartPreviewed(ctx context.Context, actor, kind, ref string, options []byte, unreachable []string) (fleet.Operation, error) {
+// StartPreviewed is like Start after the user has confirmed a preview. unreachable names the nodes that the preview left
+// out, and losses are its DryRunResult.Losses.
+func (r *Runner) StartPreviewed(
+	ctx context.Context, actor, kind, ref string, options []byte, unreachable []string, losses ...string,
+) (fleet.Operation, error) {
 	return r.start(ctx, actor, kind, ref, options, func(ctx context.Context, req workflow.Request) (fleet.Operation, error) {
-		req.Unreachable = append([]string{}, unreachable...) // nil would mean that there was no preview
+		// nil would mean that there was no preview
+		req.Unreachable, req.Losses = append([]string{}, unreachable...), append([]string{}, losses...)
 		return r.Enqueue(ctx, req)
 	})
+}
+
+// ConfirmedLosses returns the losses that the user has accepted: those of the preview, or else those of the operation's own
+// question. Nobody sees the question of a child, nor names its server.
+func ConfirmedLosses(run *workflow.Run) ([]string, error) {
+	if op := run.Operation(); op.Losses != nil || op.ParentID != "" {
+		return op.Losses, nil
+	}
+	return namedLossesKey.Get(run)
 }
 
 // ConfirmedUnreachable returns the nodes that a rollout's confirmed plan named as unreachable: the plan of the preview, or else
@@ -27,14 +44,20 @@ func ConfirmedUnreachable(run *workflow.Run) (names []string, err error) {
 	return names, err
 }
 
-// buildConfirmation returns a running operation's question, and records the nodes that it names as unreachable. After an answer
-// it keeps the list that the user saw.
+// buildConfirmation returns a running operation's question, and records the losses and the unreachable nodes that it names.
+// After an answer it keeps those that the user saw.
 func buildConfirmation(
 	ctx context.Context, run *workflow.Run, req Request, build func(context.Context, Request) (fleet.Question, error),
 ) (fleet.Question, error) {
 	req.dryRun = &DryRunResult{}
 	q, err := build(ctx, req)
-	if _, answered := run.Answer(); err != nil || answered || !req.dryRun.Plan.Known {
+	if _, answered := run.Answer(); err != nil || answered {
+		return q, err
+	}
+	if len(req.dryRun.Losses) > 0 {
+		err = namedLossesKey.Set(ctx, run, req.dryRun.Losses)
+	}
+	if err != nil || !req.dryRun.Plan.Known {
 		return q, err
 	}
 	return q, unreachableKey.Set(ctx, run, req.dryRun.Plan.Unreachable)

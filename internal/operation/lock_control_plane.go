@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -63,6 +64,15 @@ const maxShutdownDelay = 5 * time.Minute
 func (r *Runner) BootID(ctx context.Context, s fleet.Server) (id string, err error) {
 	err = r.WithNode(ctx, s, func(ctx context.Context, node *talos.Node) error {
 		id, err = node.BootID(ctx)
+		return err
+	})
+	return id, err
+}
+
+// ConfirmedBootID is like BootID for callers that act on a failure. It repeats a missed query.
+func ConfirmedBootID(ctx context.Context, r *Runner, s fleet.Server) (id string, err error) {
+	err = probe.RetryMissed(ctx, func() error {
+		id, err = r.BootID(ctx, s)
 		return err
 	})
 	return id, err

@@ -41,6 +41,7 @@ type Env struct {
 	Store   *store.Store
 	Drivers interface {
 		Driver(ctx context.Context, accountID string) (provider.Driver, error)
+		New(fleet.Account) (provider.Driver, error) // for credentials that are not stored
 	}
 	Factory *imagefactory.Client
 	Charts  *chart.Client

@@ -20,6 +20,7 @@ type Request struct {
 	Cluster fleet.Cluster // the target or the server's cluster; zero if there is none
 	Options any           // of the type in verb.Verb.Options
 	Actor   string        // who ordered it; "" in a dry run
+	IsChild bool          // another operation has started it
 	// Extensions, if set, replaces the own extensions of the server's settings. It is for previews of a change to them.
 	Extensions *[]fleet.Extension
 	// Unsaved holds changes to the settings that the preview of an apply takes as saved.
@@ -67,6 +68,13 @@ func (req Request) Warn(sentences ...string) string {
 	return JoinSentences(sentences)
 }
 
+// NameLosses records that the question names these losses, so that confirming it accepts them.
+func (req Request) NameLosses(losses []string) {
+	if req.dryRun != nil {
+		req.dryRun.Losses = append(req.dryRun.Losses, losses...)
+	}
+}
+
 // JoinSentences returns the sentences that are not empty, each with a leading space.
 func JoinSentences(sentences []string) (text string) {
 	for _, sentence := range sentences {
@@ -91,6 +99,7 @@ type DryRunResult struct {
 	Question fleet.Question // asked before it starts; without a text, its title describes what is already the case
 	Warnings []string       // the sentences of Question that a person must see before confirming; a roll-out has more in its steps
 	Plan     NodePlan
+	Losses   []string            // that Question names; see kube.Impact.Losses
 	Texts    []client.TextChange // the settings that it changes
 	Approval string              // sentences about the approval that it would wait for, or ""
 	Problem  error               // why it would be refused, or nil
@@ -99,11 +108,6 @@ type DryRunResult struct {
 // Start starts an operation on the server or cluster ref. options is the JSON form of the verb's options.
 func (r *Runner) Start(ctx context.Context, actor, kind, ref string, options []byte) (fleet.Operation, error) {
 	return r.start(ctx, actor, kind, ref, options, r.Enqueue)
-}
-
-// StartApproved is like Start for the manager's own work, which either has a second person's yes or needs none.
-func (r *Runner) StartApproved(ctx context.Context, actor, kind, ref string, options []byte) (fleet.Operation, error) {
-	return r.start(ctx, actor, kind, ref, options, r.Engine.Enqueue)
 }
 
 func (r *Runner) start(ctx context.Context, actor, kind, ref string, options []byte, enqueue func(context.Context, workflow.Request) (fleet.Operation, error)) (fleet.Operation, error) {
@@ -217,7 +221,7 @@ func (r *Runner) RequestOf(ctx context.Context, run *workflow.Run) (Request, err
 	op := run.Operation()
 	ref := cmp.Or(op.ServerID, op.ClusterID)
 	_, req, err := r.loadRequest(ctx, op.Kind, ref, options)
-	req.Actor = op.Actor
+	req.Actor, req.IsChild = op.Actor, op.ParentID != ""
 	return req, err
 }
 

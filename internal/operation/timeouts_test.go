@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -18,7 +19,7 @@ func TestCallsToANodeOnASlowLink(t *testing.T) {
 		ctx, s := t.Context(), l.Server(t, "control-plane-1")
 
 		l.TalosLatency.Store(int64(time.Second))
-		if !l.Manager.Hooks.RunsConfiguredTalos(ctx, s) {
+		if l.Manager.Hooks.RunsConfiguredTalos(ctx, s) != fleet.ProbeYes {
 			t.Errorf("at pace %g, a probe does not wait for a handshake of two seconds", l.Ops.Pace)
 		}
 		l.TalosLatency.Store(0)

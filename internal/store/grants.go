@@ -43,6 +43,23 @@ func (s *Store) AddGrant(ctx context.Context, g fleet.Grant) error {
 	return err
 }
 
+// DismissGrant sets IsDismissed of a cluster's grant, and returns it.
+func (s *Store) DismissGrant(ctx context.Context, clusterID, id string) (g fleet.Grant, err error) {
+	err = s.write(ctx, "dismiss issued credentials", func(t *tx) error {
+		all, err := queryAll(ctx, t, scanGrant, `SELECT `+grantColumns+` FROM grants WHERE cluster_id = $1 AND id = $2`, clusterID, id)
+		missing := fleet.Errorf(fleet.NotFound, "no talosconfig or kubeconfig has the ID %q", id).
+			WithHint("list them: %s", fleet.Command("cluster access", "list", clusterID))
+		if g, err = firstRow(all, err, missing); err != nil {
+			return err
+		}
+		g.IsDismissed = true
+		_, err = t.ExecContext(ctx, `UPDATE grants SET what = $2 WHERE id = $1`, id, mustJSON(g))
+		t.markChanged("clusters", clusterID)
+		return err
+	})
+	return g, err
+}
+
 // ExpireGrants expires the grants for the given APIs that were issued up to before, the time of a CA change. It returns how many
 // it expired.
 func (s *Store) ExpireGrants(ctx context.Context, clusterID string, apis []fleet.API, before time.Time) (expired int, err error) {

@@ -17,6 +17,7 @@ func operationInsertColumns(o *fleet.Operation) columns {
 		{"parent_id", &o.ParentID},
 		{"actor", &o.Actor},
 		{"unreachable", jsonAdapter{&o.Unreachable}},
+		{"losses", jsonAdapter{&o.Losses}},
 		{"state", &o.State},
 		{"step", &o.Step},
 		{"hint", &o.Hint},

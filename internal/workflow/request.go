@@ -25,7 +25,7 @@ type Request struct {
 	Input     any    // stored as JSON; must hold no secrets
 	FirstStep string // if set, a replica that does not know this step leaves the operation to the others
 
-	Unreachable []string // see fleet.Operation
+	Unreachable, Losses []string // see fleet.Operation
 }
 
 // Enqueue stores an operation and schedules it to start at once, on any replica. If the server is busy, it returns a
@@ -46,6 +46,7 @@ func (e *Engine) enqueue(ctx context.Context, id string, req Request) (fleet.Ope
 	op := fleet.Operation{
 		ID: id, Kind: req.Kind, ServerID: req.ServerID, ClusterID: req.ClusterID, ParentID: req.ParentID, Actor: req.Actor,
 		State: fleet.Pending, Step: req.FirstStep, CreatedAt: now, UpdatedAt: now, Unreachable: req.Unreachable,
+		Losses: req.Losses,
 	}
 	if err := e.journal.CreateOperation(ctx, op, input); err != nil {
 		return fleet.Operation{}, err

@@ -22,6 +22,8 @@ import (
 type options struct {
 	binary, manifest, report string
 	serverType, location     string
+	cni, upgradeFrom         string
+	checksFirewall           bool
 	timeout, poll            time.Duration
 }
 
@@ -43,6 +45,9 @@ func main() {
 	flag.StringVar(&o.report, "report", "e2e-hetzner-report.txt", "file to write the report to")
 	flag.StringVar(&o.serverType, "type", "cpx22", "server type")
 	flag.StringVar(&o.location, "location", "fsn1", "location")
+	flag.StringVar(&o.cni, "cni", "flannel", "flannel or cilium")
+	flag.StringVar(&o.upgradeFrom, "upgrade-from", "", "install this version of Talos, such as v1.13, and upgrade at the end")
+	flag.BoolVar(&o.checksFirewall, "check-firewall", true, "run firewall check")
 	flag.DurationVar(&o.timeout, "timeout", 30*time.Minute, "time limit for each step")
 	flag.DurationVar(&o.poll, "poll", time.Second, "interval between requests to the application")
 	flag.Parse()

@@ -122,7 +122,7 @@ func (p *project) describeAppCost(ctx context.Context, location string) (string,
 	for _, t := range prices.LoadBalancerTypes {
 		for _, price := range t.Pricings {
 			if t.LoadBalancerType.Name == "lb11" && price.Location.Name == location {
-				return fmt.Sprintf("The application adds a load balancer for %.5s, and a 10 GB volume for %.6s per GB "+
+				return fmt.Sprintf("The application adds a load balancer for %.4s plus its IPv4 address, and a 10 GB volume for %.6s per GB "+
 					"(%s net per month).", price.Monthly.Net, prices.Volume.PerGBMonthly.Net, prices.Currency), nil
 			}
 		}

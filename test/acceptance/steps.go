@@ -23,6 +23,9 @@ func (r *run) test(ctx context.Context) error {
 		{"read node metrics", r.readMetrics},
 		{"reboot the other worker without losing a request", r.rebootOtherWorker},
 		{"reboot the application's worker", r.rebootAppWorker},
+		{"reboot a control plane", r.rebootControlPlane},
+		{"check the firewall", r.checkFirewall},
+		{"upgrade Talos", r.upgrade},
 	} {
 		if err := r.step(ctx, s.name, s.do); err != nil {
 			return err
@@ -32,8 +35,14 @@ func (r *run) test(ctx context.Context) error {
 }
 
 func (r *run) up(ctx context.Context, mode string) error {
-	cmd := r.command(ctx, r.binary, "up", r.cluster, "--type", r.serverType, "--location", r.location, "--count", "5",
-		"--production", "--share-token", "--token-stdin", mode)
+	args := []string{
+		"up", r.cluster, "--type", r.serverType, "--location", r.location, "--count", "5",
+		"--production", "--cni", r.cni, "--share-token", "--token-stdin", mode,
+	}
+	if r.upgradeFrom != "" {
+		args = append(args, "--talos-version", r.upgradeFrom)
+	}
+	cmd := r.command(ctx, r.binary, args...)
 	cmd.Stdin = strings.NewReader(r.token)
 	return r.show(cmd)
 }
@@ -143,6 +152,36 @@ func (r *run) rebootAppWorker(ctx context.Context) error {
 	if err := r.reboot(ctx, node); err != nil {
 		return err
 	}
+	return r.awaitHealth(ctx)
+}
+
+func (r *run) rebootControlPlane(ctx context.Context) error {
+	if err := r.reboot(ctx, r.cluster+"-control-plane-1"); err != nil {
+		return err
+	}
+	return r.awaitHealth(ctx)
+}
+
+func (r *run) checkFirewall(ctx context.Context) error {
+	if !r.checksFirewall {
+		r.log.printf("not tested: -check-firewall is off")
+		return nil
+	}
+	return r.cli(ctx, "firewall", "check", r.cluster)
+}
+
+func (r *run) upgrade(ctx context.Context) error {
+	if r.upgradeFrom == "" {
+		r.log.printf("not tested: pass -upgrade-from")
+		return nil
+	}
+	if err := r.cli(ctx, "cluster", "upgrade", r.cluster, "--yes", "--wait"); err != nil {
+		return err
+	}
+	return r.awaitHealth(ctx)
+}
+
+func (r *run) awaitHealth(ctx context.Context) error {
 	if err := r.awaitApp(ctx); err != nil {
 		return err
 	}

@@ -20,12 +20,12 @@ type typePair struct{ request, record string }
 // uncopiedFields has each pair of types that field.Copy or field.Convert is called with, in either direction. It lists
 // the fields of the first type that have no counterpart in the second. The caller must handle or ignore them.
 var uncopiedFields = map[typePair]string{
-	{"client.Account", "fleet.Account"}:             "CheckedAt CreatedAt Servers SyncedAt",
+	{"client.Account", "fleet.Account"}:             "CheckedAt CreatedAt OldTokenHolders SameCredentials Servers SyncedAt",
 	{"client.Assignment", "fleet.Assignment"}:       "Cluster Config HostnameNote Patch Schematic SchematicNote",
 	{"client.AssignmentChange", "fleet.Assignment"}: "Cluster Config Force Modernise NextInstall Patch Schematic",
 	{"client.AssignmentChange", "fleetfile.Server"}: "Force Modernise NextInstall Patch",
 	{"client.Cluster", "fleet.Cluster"}: "Authorities BalancerEndpoint BalancerState BootstrapServer BootstrappedAt Condition " +
-		"Config CreatedAt EndpointNote Firewall FormerAuthorities KubernetesProgress NotTakenOver Schematic " +
+		"Config CreatedAt EndpointNote Firewall FormerAuthorities HasCauses KubernetesProgress NotTakenOver Schematic " +
 		"SchematicNote Servers TakenOver VSwitch Vitals WantedKubernetesVersion WantedTalosVersion",
 	{"client.ClusterChange", "fleet.Cluster"}:       "Config NextInstall Schematic VSwitch Why",
 	{"client.ConfigContents", "fleet.Contents"}:     "Patches Variables",

@@ -205,8 +205,13 @@ func (u *upRun) quoteMissingServers(ctx context.Context, w *upWork) (err error) 
 
 // inspectBeforeOrdering checks that a bootstrapped cluster needs new servers and can admit them. It sets w.acceptsPods.
 func (u *upRun) inspectBeforeOrdering(ctx context.Context, w *upWork) error {
-	if u.cluster.BootstrappedAt.IsZero() {
+	if u.cluster.ID == "" {
 		return nil
+	}
+	if u.cluster.BootstrappedAt.IsZero() { // an earlier run has created it
+		layer, err := u.client.Layer(ctx, client.LayerRef{Scope: client.ScopeCluster, Owner: u.cluster.Name})
+		w.acceptsPods = hasPatch(layer, fleet.RecipeControlPlanePods)
+		return err
 	}
 	h, err := u.client.ClusterHealth(ctx, u.cluster.ID)
 	if err != nil {

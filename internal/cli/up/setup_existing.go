@@ -71,6 +71,10 @@ func (u *upRun) checkHasAddons(ctx context.Context) error {
 	return errors.Join(problems...)
 }
 
+func hasPatch(layer client.Layer, name string) bool {
+	return slices.ContainsFunc(layer.Patches, func(p client.Patch) bool { return p.Name == name && !p.Off })
+}
+
 // checkHasPatches checks the flags that become patches of the cluster's layer.
 func (u *upRun) checkHasPatches(ctx context.Context) error {
 	s, ref := u.flags.Setup, client.LayerRef{Scope: client.ScopeCluster, Owner: u.cluster.Name}
@@ -87,15 +91,12 @@ func (u *upRun) checkHasPatches(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	has := func(name string) bool {
-		return slices.ContainsFunc(layer.Patches, func(p client.Patch) bool { return p.Name == name && !p.Off })
-	}
 
 	var problems []error
-	if s.CNI != "" && (s.CNI == fleet.Cilium) != has(fleet.RecipeNoCNI) {
+	if s.CNI != "" && (s.CNI == fleet.Cilium) != hasPatch(layer, fleet.RecipeNoCNI) {
 		problems = append(problems, u.fixedAtCreation("--cni"))
 	}
-	if s.has("schedule-on-control-planes") && s.ScheduleOnControlPlanes != has(fleet.RecipeControlPlanePods) {
+	if s.has("schedule-on-control-planes") && s.ScheduleOnControlPlanes != hasPatch(layer, fleet.RecipeControlPlanePods) {
 		command := fleet.Command("patch remove", ref.String(), fleet.RecipeControlPlanePods)
 		if s.ScheduleOnControlPlanes {
 			command = fleet.ControlPlanePodsCommand(u.cluster.Name)
@@ -104,7 +105,7 @@ func (u *upRun) checkHasPatches(ctx context.Context) error {
 	}
 	for _, p := range s.Patches {
 		command := "patch add"
-		if has(p.Name) {
+		if hasPatch(layer, p.Name) {
 			command = "patch update"
 		}
 		if lacksText(p) {

@@ -25,7 +25,7 @@ type upWork struct {
 	unavailable []client.Server    // members that up never installs
 
 	wasDestroyed bool
-	acceptsPods  bool                // a running node accepts ordinary pods
+	acceptsPods  bool                // a node accepts ordinary pods, or will
 	setsEndpoint bool                // the cluster has none, and gets it from this run
 	preview      client.AssignResult // set with setsEndpoint
 }

@@ -93,8 +93,12 @@ func (u *upRun) describeChoices(w upWork, o client.Order) string {
 		}
 		return command
 	}
+	billed := "Existing servers are billed."
+	if u.cluster.BalancerEndpoint != "" {
+		billed = "Existing servers and the load balancer " + u.cluster.LoadBalancer + " are billed."
+	}
 	lines := []string{
-		"the missing servers are not ordered until you choose an option. Existing servers are billed.",
+		"the missing servers are not ordered until you choose an option. " + billed,
 		"For another type or location: " + up("TYPE", "LOCATION", w.size()),
 	}
 	w.replaceUnfilled()

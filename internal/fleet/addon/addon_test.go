@@ -52,3 +52,14 @@ func TestAKnownBugNamesTheVersionThatFixesIt(t *testing.T) {
 		t.Error("a newer version must get neither")
 	}
 }
+
+func TestUnsupportedKubernetesIsAWarning(t *testing.T) {
+	cilium, _ := Lookup("cilium")
+	for versions, want := range map[[2]string]int{
+		{"1.19.6", "v1.35.9"}: 0, {"1.19.6", "v1.36.0"}: 1, {"1.19.0", "1.37.0"}: 1, {"1.20.2", "v1.37.0"}: 0, {"", ""}: 0,
+	} {
+		if got := cilium.KubernetesWarnings(versions[0], versions[1]); len(got) != want {
+			t.Errorf("%v: got %q", versions, got)
+		}
+	}
+}

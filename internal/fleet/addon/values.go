@@ -1,5 +1,7 @@
 package addon
 
+import "fmt"
+
 // Facts are the properties of a cluster that the built-in values depend on.
 type Facts struct {
 	Location        string            // Cloud location for load balancers and volumes, like fsn1
@@ -8,6 +10,7 @@ type Facts struct {
 	MTU             int               // of the path between nodes, before the CNI's overhead; 0 lets the CNI detect it
 	SignedKubelets  bool              // the cluster's CA signs the serving certificates of all kubelets
 	HasDefaultClass bool              // a StorageClass other than the CSI add-on's is the default
+	IsRedundant     bool              // controllers get a second replica, and load balancers drop dead targets quickly
 	TokenRevision   string            // changes with the token, and reveals nothing about it
 	VolumeLabels    map[string]string // identify the cluster's volumes at Hetzner
 }
@@ -24,7 +27,36 @@ func (b Builtin) Values(version string, f Facts) map[string]any {
 	if b.values == nil {
 		return nil
 	}
-	return b.values(version, f)
+	values := b.values(version, f)
+	if f.IsRedundant {
+		controller := b.controllerIn(values)
+		controller[b.replicasKey] = 2
+		if !b.IsCNI { // Cilium's chart keeps its replicas apart itself
+			keepApart(controller, b.Name+f.TokenRevision) // a new token must roll out while a control plane is down
+		}
+	}
+	return values
+}
+
+// WasRedundant reports whether earlier values were those for Facts.IsRedundant.
+func (b Builtin) WasRedundant(values map[string]any) bool {
+	return fmt.Sprint(b.controllerIn(values)[b.replicasKey]) == "2" // stored numbers come back as another type
+}
+
+func (b Builtin) controllerIn(values table) table {
+	if nested, ok := values[b.controllerKey].(table); ok {
+		return nested
+	}
+	return values
+}
+
+// keepApart makes it a requirement, because the add-on is applied when only one control plane may be up.
+func keepApart(controller table, name string) {
+	labels := table{"talos-manager/addon": name}
+	controller["podLabels"] = labels
+	controller["affinity"] = table{"podAntiAffinity": table{"requiredDuringSchedulingIgnoredDuringExecution": []table{
+		{"labelSelector": table{"matchLabels": labels}, "topologyKey": "kubernetes.io/hostname"},
+	}}}
 }
 
 // cloudControllerValues run only the Service controller. The manager sets provider IDs itself, so new nodes do not
@@ -37,6 +69,11 @@ func cloudControllerValues(version string, f Facts) table {
 	values["env"] = env
 	if f.Location != "" {
 		setEnv("HCLOUD_LOAD_BALANCERS_LOCATION", f.Location)
+	}
+	if f.IsRedundant { // Hetzner's default sends requests to a dead node for 45 seconds or more
+		setEnv("HCLOUD_LOAD_BALANCERS_HEALTH_CHECK_INTERVAL", "3s")
+		setEnv("HCLOUD_LOAD_BALANCERS_HEALTH_CHECK_TIMEOUT", "3s")
+		setEnv("HCLOUD_LOAD_BALANCERS_HEALTH_CHECK_RETRIES", "3")
 	}
 	if f.NetworkID == "" {
 		return values

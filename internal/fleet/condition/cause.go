@@ -64,6 +64,9 @@ const (
 	KindDisk          Kind = "disk"
 	KindDiskForecast  Kind = "disk-forecast"
 	KindPendingPods   Kind = "pending-pods"
+	KindWaiting       Kind = "waiting" // pods, claims or Services stay Pending
+	KindPrivateLink   Kind = "private-link"
+	KindController    Kind = "controller"
 	KindHeadroom      Kind = "headroom"
 	KindCordoned      Kind = "cordoned"
 	KindCertificate   Kind = "certificate"

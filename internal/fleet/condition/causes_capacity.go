@@ -4,18 +4,18 @@ import (
 	"fmt"
 	"strconv"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// IsCapacityWarning reports whether c is about resources. Such a cause leaves its cluster healthy.
+// IsCapacityWarning reports whether c is about resources or applications. Such a cause leaves its cluster healthy.
 func (c Cause) IsCapacityWarning() bool {
-	return c.Kind == KindDiskForecast || c.Kind == KindPendingPods || c.Kind == KindHeadroom
+	return c.Kind == KindDiskForecast || c.Kind == KindPendingPods || c.Kind == KindHeadroom || c.Kind == KindWaiting
 }
 
-// capacityCauses omits a lack of headroom. That can be a choice, so it is a checklist item, which users can dismiss.
 func (d *diagnosis) capacityCauses() (all []Cause) {
 	for _, w := range d.PodLists[d.cluster.ID].Warnings {
-		if w.Kind == fleet.DiskFillsSoon || w.Kind == fleet.PodsPending {
+		if w.RaisesAlert() {
 			c := capacityCause(d.cluster, w)
 			c.raise(c.ID, false)
 			all = append(all, c)
@@ -40,6 +40,9 @@ func capacityCause(cluster fleet.Cluster, w fleet.CapacityWarning) Cause {
 	}
 	pods := fleet.Plural(w.Count, "Pod "+w.Pod, fmt.Sprintf("%d pods, such as %s,", w.Count, w.Pod))
 	switch w.Kind {
+	case fleet.ObjectsWaiting:
+		describeWaiting(&c, w)
+		return c
 	case fleet.PodsPending:
 		c.Kind, c.Impact = KindPendingPods, "is out of capacity"
 		c.Fact = pods + fleet.Plural(w.Count, " stays", " stay") + " Pending: " + w.Reason
@@ -61,6 +64,23 @@ func capacityCause(cluster fleet.Cluster, w fleet.CapacityWarning) Cause {
 	}
 	c.Remedies = append(c.Remedies, scaleUpRemedy(cluster.Name, w.ScaleUp))
 	return c
+}
+
+func describeWaiting(c *Cause, w fleet.CapacityWarning) {
+	first := w.Waiting[0]
+	c.Kind, c.Impact = KindWaiting, "has workloads that cannot start"
+	c.Fact = fleet.Capitalize(first.String()) + " stays Pending: " + first.Reason
+	if others := lists.Map(w.Waiting[1:], fleet.WaitingObject.String); len(others) > 0 {
+		if more := w.Count - len(w.Waiting); more > 0 {
+			others = append(others, fmt.Sprint(more, " more"))
+		}
+		c.Meaning = "Also Pending: " + fleet.JoinAnd(others) + "."
+		for _, o := range w.Waiting[1:] {
+			c.Effects = append(c.Effects, Note{fleet.Capitalize(o.String()) + ": " + o.Reason, w.Since})
+		}
+	}
+	c.Remedies = []Remedy{newRemedy("Read its events", "",
+		fleet.ExternalCommand("kubectl describe %s -n %s %s", first.Kind, first.Namespace, first.Name))}
 }
 
 func scaleUpRemedy(cluster string, s fleet.ScaleUp) Remedy {

@@ -80,6 +80,16 @@ func (d *diagnosis) describeFaults(faults []fleet.Fault) Cause {
 		c.Kind, c.Code, c.Impact, c.Fact = KindManifest, Degraded, "is missing objects", describeFault(first)
 		c.Meaning = "Talos keeps retrying, and may not create the objects that follow. Fix or remove the patch, then apply."
 		c.Remedies = d.remediesOfHint(first)
+	case detail.Code == fleet.LinkDown:
+		c.Kind, c.Code, c.Impact, c.Since = KindPrivateLink, Degraded, "is degraded", first.Since
+		c.Fact, c.Remedies = namesHave(nodes)+" been cut off from "+detail.Name, d.remediesOfHint(first)
+		c.Meaning = "Kubernetes still schedules pods there, but they reach no other node. Check the attachment at Hetzner, and the firewalls."
+	case detail.Code == fleet.ControllerDown:
+		c.Kind, c.Code, c.Impact = KindController, Degraded, "is degraded"
+		c.Fact, c.Remedies = detail.Name+" does not stay up on "+listNames(nodes), lists.Map(first.Hint.Remedies, labelRemedy)
+		c.Meaning = "Without one, no pod is replaced. If a patch is the cause, fix it, then apply."
+	case detail.Code == fleet.TokenOutdated:
+		c.Kind, c.Impact, c.Fact, c.Remedies = KindAddon, impactForNow, describeFault(first), d.remediesOfHint(first)
 	case hasCheck(fleet.FaultAddon)(first):
 		c.Kind, c.Code, c.Impact = KindAddon, Degraded, "is degraded"
 		c.Fact, c.Remedies = describeFault(first), d.remediesOfHint(first)

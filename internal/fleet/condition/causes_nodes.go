@@ -237,6 +237,10 @@ func (d *diagnosis) describeNodes(nodes []downNode, effects []fleet.Fault) Cause
 	switch c.Kind {
 	case KindOff:
 		c.Fact, c.Remedies = namesHave(names)+" been powered off", []Remedy{switchOn(nodes)}
+		if count == 1 && first.Provider == fleet.HetznerCloud && first.Assignment.Role == fleet.Worker {
+			c.Remedies = append(c.Remedies, newRemedy("Or release its volumes", "Their pods then start on other nodes.",
+				fleet.Command("server drain", first.Ref())))
+		}
 		if first.shutDown {
 			c.Meaning = first.op.Actor + " powered " + fleet.Plural(count, "it", "them") + " off."
 		}

@@ -169,6 +169,7 @@ var rules = map[string]Rule{
 	"show-talosconfig":         secrets,
 	"show-kubeconfig":          secrets,
 	"give-access":              secrets,
+	"dismiss-access":           secrets,
 	"take-etcd-snapshot":       secrets,
 	"replace-cluster-secrets":  secrets,
 

@@ -23,3 +23,8 @@ func (v Verb) IsRollout() bool {
 	_, ok := v.Options.(interface{ MaxParallel() string })
 	return ok
 }
+
+// ConfirmsPreview reports whether a request may limit its consent to what a preview has shown.
+func (v Verb) ConfirmsPreview() bool {
+	return v.IsRollout() || v.Wipes && v.NeedsConfirmation() && v.Target() == Server
+}

@@ -54,7 +54,7 @@ const (
 	reasonReadAtMount   = "read when the volume is mounted"
 	reasonEnvAtStart    = "running services keep their environment, and removed variables stay set"
 	reasonNeverUnloaded = "Talos never unloads a module, and sets parameters only when it loads one"
-	reasonKeepsAddress  = "existing nodes, pods and services keep their addresses in the old CIDRs"
+	reasonKeepsAddress  = "a running cluster can only widen its CIDRs: nodes and Services keep their addresses, so an apply refuses others"
 	reasonAuthAtStart   = "containerd reads registry credentials when it starts"
 )
 

@@ -17,6 +17,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/remote/chart"
 	"github.com/talos-manager/talos-manager/internal/remote/imagefactory"
+	"github.com/talos-manager/talos-manager/internal/remote/kube"
 	"github.com/talos-manager/talos-manager/internal/remote/notify"
 	"github.com/talos-manager/talos-manager/internal/serve/app/core"
 	"github.com/talos-manager/talos-manager/internal/simulator"
@@ -63,7 +64,19 @@ func (h testMessageHooks) SendTestMessage(ctx context.Context, n fleet.Notifier)
 // WithoutVolumes makes a cluster that does not run report that it has no local volumes.
 type WithoutVolumes struct{ manage.Hooks }
 
-// LocalVolumes implements manage.Hooks.
-func (WithoutVolumes) LocalVolumes(context.Context, string) (map[string][]string, error) {
-	return nil, nil
+// OpenWorkloads implements manage.Hooks.
+func (WithoutVolumes) OpenWorkloads(context.Context, string) (manage.Workloads, error) {
+	return emptyCluster{}, nil
+}
+
+type emptyCluster struct{}
+
+func (emptyCluster) Close() {}
+
+func (emptyCluster) DrainSnapshot(context.Context) (*kube.DrainSnapshot, error) {
+	return &kube.DrainSnapshot{}, nil
+}
+
+func (emptyCluster) CloudResources(context.Context) (kube.CloudResources, error) {
+	return kube.CloudResources{}, nil
 }

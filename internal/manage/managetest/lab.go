@@ -74,7 +74,15 @@ func (l *Lab) Another(t testing.TB, d storetest.Database) *Lab {
 		t.Fatal(err)
 	}
 	other.Manager = c.Manager
+	other.Hooks = withoutNodes{other.Hooks}
 	return other
+}
+
+// withoutNodes answers for the servers, which the lab's manager cannot reach.
+type withoutNodes struct{ manage.Hooks }
+
+func (withoutNodes) RunsConfiguredTalos(context.Context, fleet.Server) fleet.ProbeResult {
+	return fleet.ProbeNo
 }
 
 // Driver implements manage.Drivers.

@@ -14,6 +14,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/addon"
 	"github.com/talos-manager/talos-manager/internal/fleet/firewall"
+	"github.com/talos-manager/talos-manager/internal/fleet/placement"
+	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/remote/chart"
 	"github.com/talos-manager/talos-manager/internal/remote/kube"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
@@ -83,6 +85,12 @@ func (p *Applier) addClusterFacts(
 		return fleet.Errorf(fleet.Refused, "the saved token is not for the Cloud project of cluster %s", c.Name)
 	}
 	f.Location = cmp.Or(f.Location, mainLocation(servers))
+	planes := lists.Filter(servers, func(s fleet.Server) bool { return s.Assignment.Role == fleet.ControlPlane })
+	if builtin, _ := addon.Lookup(a.Name); a.AppliedAt.IsZero() {
+		f.IsRedundant = len(planes) >= placement.ControlPlanes
+	} else { // it keeps its replicas, also while a control plane is being replaced
+		f.IsRedundant = len(planes) > 1 && builtin.WasRedundant(a.Defaults)
+	}
 	nodes := lists.Filter(servers, func(s fleet.Server) bool { return s.IsNode() })
 
 	switch a.Name {
@@ -99,18 +107,24 @@ func (p *Applier) addClusterFacts(
 		return cmp.Or(idErr, err)
 	}
 
-	f.SignedKubelets = len(nodes) > 0
-	for _, s := range nodes {
+	// Servers that are still being installed count too, or the values would depend on the moment.
+	var configs []machineconfig.JoinFacts
+	for _, s := range servers {
 		config, err := p.ops.JoinFacts(ctx, s.ID)
+		if err != nil && !s.IsNode() { // a patch may need facts that only its install reads
+			continue
+		}
 		if err != nil {
 			return sensitiveError{err, "the machine config of " + s.Name + " does not render"}
 		}
-		if config.HasFlannel && a.Name == client.AddonCilium {
+		if config.HasFlannel && s.IsNode() && a.Name == client.AddonCilium {
 			return fleet.Errorf(fleet.Refused, "cluster %s runs Flannel, so it cannot also run Cilium", c.Name).
 				WithHint("keep Flannel, or create a new cluster with --cni cilium")
 		}
-		f.SignedKubelets = f.SignedKubelets && config.SignedKubelet
+		configs = append(configs, config)
 	}
+	isUnsigned := func(config machineconfig.JoinFacts) bool { return !config.SignedKubelet }
+	f.SignedKubelets = len(configs) > 0 && !slices.ContainsFunc(configs, isUnsigned)
 	return nil
 }
 

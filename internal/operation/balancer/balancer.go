@@ -2,7 +2,7 @@
 // Kubernetes API is reachable. Package reconcile calls Keep periodically. Operations call Leave before they take a
 // control plane down, and Update after they have added or removed one.
 //
-// It changes only targets: it never creates or deletes a load balancer.
+// Besides targets, it changes only an outdated health check: it never creates or deletes a load balancer.
 package balancer
 
 import (
@@ -135,7 +135,7 @@ func (b *balancerRound) probe(ctx context.Context) {
 			continue
 		}
 		wg.Go(func() {
-			if _, err := b.KubernetesVersionAt(ctx, b.cluster, "https://"+net.JoinHostPort(s.Address(), operation.APIPort)); err == nil {
+			if b.isReady(ctx, s) {
 				mu.Lock()
 				defer mu.Unlock()
 				b.answers[s.ID] = true
@@ -151,6 +151,15 @@ func (b *balancerRound) probe(ctx context.Context) {
 			b.status.Targets[i].SilentSince = b.Now()
 		}
 	}
+}
+
+func (b *balancerRound) isReady(ctx context.Context, s fleet.Server) bool {
+	k, err := b.KubernetesAt(ctx, b.cluster, "https://"+net.JoinHostPort(s.Address(), operation.APIPort))
+	if err != nil {
+		return false
+	}
+	defer k.Close()
+	return b.Prober.Query(ctx, k.CheckReady) == nil
 }
 
 // isDue reports whether the provider must be asked. After a failure it is not asked again at once.
@@ -193,7 +202,7 @@ func (b *balancerRound) reasonToRemove(t fleet.BalancerTarget) string {
 	case b.status.Held[t.ServerID] != "":
 		return "it is going down"
 	case !t.SilentSince.IsZero() && b.Now().Sub(t.SilentSince) >= b.Paced(targetGrace):
-		return "its API server is unreachable"
+		return "its API server is unreachable, or has no etcd"
 	}
 	return ""
 }

@@ -47,7 +47,7 @@ func (b *balancerRound) changeTargets(ctx context.Context) error {
 	port, serviceErr := balancer.KubernetesService()
 	b.status.Gone = false
 	b.sortTargets(balancer, port)
-	errs := []error{serviceErr}
+	errs := []error{serviceErr, b.updateOldCheck(ctx, driver, balancer)}
 	for _, s := range b.missing() {
 		err := b.add(ctx, driver, balancer, s)
 		if fleet.KindOf(err) == fleet.Conflict {
@@ -59,6 +59,25 @@ func (b *balancerRound) changeTargets(ctx context.Context) error {
 		errs = append(errs, b.remove(ctx, driver, t))
 	}
 	return cmp.Or(errs...)
+}
+
+// updateOldCheck corrects the health check of a load balancer that the manager has created, unless a user has changed it.
+func (b *balancerRound) updateOldCheck(ctx context.Context, driver provider.NetworkDriver, balancer provider.LoadBalancer) error {
+	i := slices.IndexFunc(balancer.Services, func(s provider.BalancerService) bool {
+		return s.HasOldCheck && s.TargetPort == provider.KubernetesPort
+	})
+	if i < 0 {
+		return nil
+	}
+	orders, err := b.Store.ResourceOrders(ctx, b.cluster.ID)
+	isOurs := func(o fleet.ResourceOrder) bool { return o.Kind == fleet.BalancerOrder && o.ProviderID == balancer.ID }
+	if !slices.ContainsFunc(orders, isOurs) {
+		return err
+	}
+	if err := driver.UpdateAPICheck(ctx, balancer.ID, balancer.Services[i].ListenPort); err != nil {
+		return err
+	}
+	return b.auditTarget(ctx, "load balancer "+balancer.Name+" now checks /readyz")
 }
 
 // sortTargets records the balancer's targets. Ours are those that we added, and those of the cluster's control planes.
@@ -79,7 +98,7 @@ func (b *balancerRound) sortTargets(balancer provider.LoadBalancer, port int) {
 		case i < 0:
 			b.status.Others = append(b.status.Others, cmp.Or(t.IP, "server "+t.ProviderID))
 		default:
-			known[i].Health = cmp.Or(t.Health[port], fleet.TargetUnknown)
+			known[i].Health, known[i].Reason = cmp.Or(t.Health[port], fleet.TargetUnknown), t.Reason[port]
 			b.status.Targets = append(b.status.Targets, known[i])
 		}
 	}

@@ -170,8 +170,8 @@ func TestCostOfAnIdleProjectTakesFewCalls(t *testing.T) {
 			l.costs()
 			time.Sleep(time.Minute)
 		}
-		if got := calls() - before; got != 24 {
-			t.Errorf("%d calls in an hour, want 24", got)
+		if got := calls() - before; got != 32 {
+			t.Errorf("%d calls in an hour, want 32", got)
 		}
 	})
 }

@@ -119,6 +119,8 @@ func (o *Operations) providerHold(ctx context.Context, f groupFacts) fleet.Group
 	case err == nil:
 		hold.Reason = fmt.Sprintf("a new server now costs %s per month, which exceeds the confirmed price", today)
 		hold.NeedsPerson, hold.Hint = true, f.confirmHint("to review and confirm the new cost")
+	case fleet.CauseOf(err).Code == fleet.CodeAPIUnreachable: // the cluster has its own alert
+		hold = fleet.GroupHold{Reason: "waiting for the Kubernetes API", Transient: true}
 	case kind == fleet.Refused || kind == fleet.Invalid || kind == fleet.Unauthorized || kind == fleet.NotFound:
 		hold.Reason, hold.NeedsPerson, hold.Hint = "cannot order servers: "+err.Error(), true, fleet.AdviceOf(err)
 	default:
@@ -169,7 +171,9 @@ func (o *Operations) saveDecision(ctx context.Context, f groupFacts, d groupDeci
 			return orderMissing(ctx, e, f.cluster, *g, d)
 		case d.retire != "":
 			g.Revision++
-			g.Removals = append(g.Removals, fleet.GroupRemoval{MemberID: d.retire, Actor: g.Roll.Actor, At: f.now, By: g.Roll.By})
+			g.Removals = append(g.Removals, fleet.GroupRemoval{
+				MemberID: d.retire, Actor: g.Roll.Actor, At: f.now, By: g.Roll.By, Losses: g.Roll.Losses,
+			})
 		case d.replace != "":
 			g.Revision++
 			g.Silence = fleet.GroupSilence{}

@@ -11,7 +11,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/health"
+	"github.com/talos-manager/talos-manager/internal/remote/kube"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -165,12 +167,15 @@ func (o *Operations) lookAtOperations(ctx context.Context, f *groupFacts) error 
 	return err
 }
 
-// LocalVolumes implements manage.Hooks.
-func (o *Operations) LocalVolumes(ctx context.Context, clusterID string) (map[string][]string, error) {
-	k, err := o.Kubernetes(ctx, clusterID)
+// assessRemoval returns the effect of deleting a server now.
+func (o *Operations) assessRemoval(ctx context.Context, s fleet.Server) (kube.Impact, error) {
+	c, err := o.Store.Cluster(ctx, s.Assignment.ClusterID)
 	if err != nil {
-		return nil, err
+		return kube.Impact{}, err
 	}
-	defer k.Close()
-	return k.LocalVolumes(ctx)
+	snapshot, err := operation.DrainSnapshot(ctx, o.Runner, c)
+	if err != nil {
+		return kube.Impact{}, err
+	}
+	return snapshot.Assess(kube.Stop{Node: s.Hostname(), Fate: kube.Leaves}), nil
 }

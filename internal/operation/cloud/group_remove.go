@@ -11,6 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/remote/kube"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -84,7 +85,7 @@ func (o *Operations) continueRemovals(ctx context.Context, f groupFacts) (hold f
 	switch isOurs := op != nil && op.Kind == verb.DestructionVerb().Kind && op.FinishedAt.After(removal.At); {
 	case op != nil && !op.State.IsFinal():
 		return hold, nil
-	case isOurs && op.State == fleet.Cancelled:
+	case isOurs && (op.State == fleet.Cancelled || wasGivenUp(*op)):
 		return hold, o.stopRemovals(ctx, f.group, m.Name)
 	case isOurs && op.State == fleet.Failed:
 		return fleet.GroupHold{Reason: "the removal of " + m.Name + " has stopped", Hint: fleet.Advicef("to continue: %s", fleet.Command("operation retry", op.ID))}, nil
@@ -105,7 +106,7 @@ func (o *Operations) continueRemovals(ctx context.Context, f groupFacts) (hold f
 	if g, err := o.Store.WorkerGroup(ctx, f.group.ID); err != nil || !g.IsRemoving(m.ID) {
 		return hold, cmp.Or[error](err, store.ErrStale)
 	}
-	err = o.startRemoval(store.WithRequester(ctx, removal.By), removal.Actor, serverID, m.Server)
+	err = o.startRemoval(store.WithRequester(ctx, removal.By), removal, serverID, m.Server)
 	if err != nil && fleet.KindOf(err) != fleet.Conflict {
 		hold = fleet.GroupHold{Reason: fmt.Sprintf("%s cannot be removed: %s", m.Name, err), NeedsPerson: true, Hint: fleet.AdviceOf(err)}
 	}
@@ -113,7 +114,7 @@ func (o *Operations) continueRemovals(ctx context.Context, f groupFacts) (hold f
 }
 
 // startRemoval destroys a server. The yes of a second person, where one is needed, was given when the removal was saved.
-func (o *Operations) startRemoval(ctx context.Context, actor, serverID string, s fleet.Server) error {
+func (o *Operations) startRemoval(ctx context.Context, removal fleet.GroupRemoval, serverID string, s fleet.Server) error {
 	options := verb.DestroyOptions{Confirmation: verb.Confirmation{Yes: true}}
 	switch {
 	case !s.IsNode():
@@ -129,14 +130,38 @@ func (o *Operations) startRemoval(ctx context.Context, actor, serverID string, s
 			return fleet.Errorf(fleet.Refused, "it is a node of another cluster").
 				WithHint("to detach it without touching it: %s", fleet.Command("server leave", s.Ref(), "--lost"))
 		}
-		options.Lost = report.Problem != ""
+		if options.Lost = report.Problem != ""; options.Lost {
+			if err := o.checkClaimsGivenUp(ctx, removal, s); err != nil {
+				return err
+			}
+		}
 	}
 	input, err := json.Marshal(options)
 	if err != nil {
 		return err
 	}
-	_, err = o.StartApproved(ctx, actor, verb.DestructionVerb().Kind, serverID, input)
+	_, err = o.StartApproved(ctx, removal.Actor, verb.DestructionVerb().Kind, serverID, input, removal.Losses...)
 	return err
+}
+
+// wasGivenUp reports whether a person has answered a removal's question with give-up.
+func wasGivenUp(op fleet.Operation) bool {
+	return op.State == fleet.Failed && (op.Cause.Code == fleet.CodePods || op.Cause.Code == fleet.CodeWorkloads)
+}
+
+// checkClaimsGivenUp refuses to remove an unreachable member with a volume that its plan did not name. The operation would
+// not check that, because it must work without Kubernetes.
+func (o *Operations) checkClaimsGivenUp(ctx context.Context, removal fleet.GroupRemoval, s fleet.Server) error {
+	hint := fleet.Advicef("to delete it anyway: %s", fleet.Command("server destroy", s.Ref(), "--lost"))
+	impact, err := o.assessRemoval(ctx, s)
+	if err != nil {
+		return fleet.Errorf(fleet.Unavailable, "it is unknown which volumes depend on it: %w", err).WithHint("%s", hint)
+	}
+	isKept := func(loss string) bool { return !slices.Contains(removal.Losses, loss) }
+	if kept := lists.Filter(kube.Losses(impact.Claims(), nil), isKept); len(kept) > 0 {
+		return fleet.Errorf(fleet.Refused, "it is needed by %s", fleet.JoinTruncated(kept, 10)).WithHint("%s", hint)
+	}
+	return nil
 }
 
 // spareMember forgets the removal of a member that the group had given up, and whose node has become Ready since.

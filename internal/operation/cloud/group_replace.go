@@ -171,8 +171,11 @@ func (o *Operations) switchDeadServerOff(ctx context.Context, run *workflow.Run,
 		}
 	}
 
-	if power, err := o.powerOf(ctx, s.Server); err != nil || power == fleet.PowerOff {
+	if power, err := operation.PowerOf(ctx, o.Runner, s.Server); err != nil {
 		return err
+	} else if power == fleet.PowerOff {
+		o.releaseVolumes(ctx, run, s.Server)
+		return nil
 	}
 	if o.Prober.Talos(ctx, s.Server).Err == nil { // the decision may be from before a restart of the manager
 		return leaveAlone(ctx, run, describeAlive(s.Name))
@@ -180,17 +183,16 @@ func (o *Operations) switchDeadServerOff(ctx context.Context, run *workflow.Run,
 	return cmp.Or[error](o.sendReset(ctx, run, s.Server, provider.PowerOff), o.WaitAtMost(s.Name+" to power off", replacePoll, operation.BusyTimeout))
 }
 
-// powerOf asks the provider. A server that is deleted is off.
-func (o *Operations) powerOf(ctx context.Context, s fleet.Server) (fleet.Power, error) {
-	driver, err := o.Drivers.Driver(ctx, s.AccountID)
+// releaseVolumes lets the pods of a server that is off start elsewhere. A failure only delays them until it is destroyed.
+func (o *Operations) releaseVolumes(ctx context.Context, run *workflow.Run, s fleet.Server) {
+	k, err := o.Kubernetes(ctx, s.Assignment.ClusterID)
+	if err == nil {
+		defer k.Close()
+		_, err = k.SetOutOfService(ctx, s.Hostname())
+	}
 	if err != nil {
-		return fleet.PowerUnknown, err
+		run.Log(ctx, "the volumes of %s stay attached for now: %s", s.Name, err)
 	}
-	power, err := driver.Power(ctx, s.ProviderID)
-	if fleet.KindOf(err) == fleet.NotFound {
-		return fleet.PowerOff, nil
-	}
-	return power, err
 }
 
 // releaseDeadServer makes the group one short, so that it orders a server as it does for any other.
@@ -246,15 +248,15 @@ func (o *Operations) askAboutDeadServer(ctx context.Context, run *workflow.Run, 
 	if err != nil {
 		return err
 	}
-	volumes, err := o.LocalVolumes(ctx, s.Assignment.ClusterID)
+	impact, err := o.assessRemoval(ctx, s.Server)
 	if err != nil {
 		return o.Wait("Kubernetes to list its volumes", replacePoll)
 	}
 
 	q := fleet.Question{Title: "Destroy the dead server " + s.Name + "?", Answers: []string{keepAnswer, s.Name}}
-	switch claims := volumes[s.Hostname()]; {
+	switch claims := impact.DescribeClaims(); {
 	case len(claims) > 0:
-		q.Detail = "A new worker has replaced it. These local volumes would be lost: " + fleet.JoinTruncated(claims, 10) + "."
+		q.Detail = "A new worker has replaced it." + operation.JoinSentences(claims)
 	case needsApproval:
 		q.Detail = "A new worker has replaced it. This cluster requires confirmation before anything is deleted."
 	default:
@@ -269,7 +271,7 @@ func (o *Operations) askAboutDeadServer(ctx context.Context, run *workflow.Run, 
 }
 
 func (o *Operations) destroyDeadServer(ctx context.Context, run *workflow.Run, s deadServer) error {
-	if power, err := o.powerOf(ctx, s.Server); err != nil {
+	if power, err := operation.PowerOf(ctx, o.Runner, s.Server); err != nil {
 		return err
 	} else if power != fleet.PowerOff {
 		return leaveAlone(ctx, run, "someone powered "+s.Name+" back on: it is kept, outside the node pool")

@@ -196,8 +196,11 @@ func (p *pass) describeServer(ctx context.Context, order fleet.Order, location s
 	if err != nil {
 		return s, err
 	}
-	if order.Role == fleet.ControlPlane {
+	switch isPrivate := c.CloudNetwork != "" && c.PrivateNetwork != ""; {
+	case order.Role == fleet.ControlPlane:
 		s.SpreadGroup = c.Name + "-control-planes"
+	case isPrivate: // its network holds 100 servers, so it takes at most ten of the project's 50 groups
+		s.SpreadGroup = c.Name + "-workers"
 	}
 	if s.Manager, err = p.Store.ManagerID(ctx); err != nil {
 		return s, err

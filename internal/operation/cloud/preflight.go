@@ -10,6 +10,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
+	"github.com/talos-manager/talos-manager/internal/remote/kube"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
@@ -34,8 +37,31 @@ const diskBytesPerGB = 1_024_000_000
 // CheckPurchase refuses a server that could not join its cluster. It accepts an image that the factory is still
 // building, because the order waits for that image before it is sent.
 func (o *Operations) CheckPurchase(ctx context.Context, p manage.Purchase) error {
-	_, err := o.preflight(ctx, p)
-	return err
+	if _, err := o.preflight(ctx, p); err != nil {
+		return err
+	}
+	return o.checkClusterAnswers(ctx, p)
+}
+
+// checkClusterAnswers refuses a worker for a cluster that is down. A control plane may be what its recovery needs.
+func (o *Operations) checkClusterAnswers(ctx context.Context, p manage.Purchase) error {
+	c := p.Cluster
+	if c.BootstrappedAt.IsZero() || p.Role == fleet.ControlPlane || p.WithControlPlane {
+		return nil
+	}
+	planes, err := o.Store.ControlPlanes(ctx, c, fleet.Ready, fleet.Unhealthy)
+	if err != nil || len(planes) == 0 { // its API has yet to start
+		return err
+	}
+	err = probe.RetryMissed(ctx, func() error {
+		return operation.QueryKubernetes(ctx, o.Runner, c.ID, func(ctx context.Context, k *kube.Cluster) error { return k.CheckReady(ctx) })
+	})
+	if err == nil {
+		return nil
+	}
+	return fleet.Errorf(fleet.Refused, "no worker is ordered while the Kubernetes API of %s is unreachable: %w", c.Name, err).
+		WithCause(fleet.Cause{Code: fleet.CodeAPIUnreachable}).
+		WithHint("new servers need it to join. Find the cause: %s", fleet.Command("cluster health", c.Name))
 }
 
 // checkNextMember lets a node pool hold and alert before it orders or replaces a server that could not join. It ignores

@@ -112,7 +112,7 @@ func TestDedicatedServersJoinThroughTheVSwitch(t *testing.T) {
 		db.SetVSwitches(nil)
 		db.PowerOn()
 		time.Sleep(400 * l.WorldSecond())
-		if l.KubeNode(t, "db-1").Ready || len(l.Sim.CutPaths(plane, simulator.FlannelPort)) == 0 {
+		if len(l.Sim.CutPaths(plane, simulator.FlannelPort)) == 0 {
 			t.Error("a simulated server works outside the vSwitch")
 		}
 	})

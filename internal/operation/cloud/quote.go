@@ -33,6 +33,7 @@ type quote struct {
 	replaced  []fleet.Order
 	setup     manage.Setup
 	resources []fleet.ResourceOrder
+	deleted   []fleet.ResourceOrder // which some of resources replace
 }
 
 // Quote returns what Create would order, and its monthly sum. It changes nothing.
@@ -94,7 +95,7 @@ func (o *Operations) quote(ctx context.Context, n client.NewServers) (q quote, e
 		}
 	}
 	q.Monthly = client.Price(fleet.Price(q.Monthly).Rounded())
-	q.Limits = describeLimits(p.Catalog, q.Servers)
+	q.Limits = describeLimits(p.Catalog, q.Servers, q.resources)
 	install, err := o.installs.EstimateCloudInstall(ctx, c)
 	if err != nil {
 		return quote{}, err
@@ -235,7 +236,8 @@ func locationNotes(catalog provider.Catalog, existing []fleet.Server, added []cl
 }
 
 // describeLimits says what the servers count against the project's limits, which Hetzner's API does not report.
-func describeLimits(catalog provider.Catalog, servers []client.QuotedServer) string {
+func describeLimits(catalog provider.Catalog, servers []client.QuotedServer, resources []fleet.ResourceOrder) string {
+	balancers := len(lists.Filter(resources, func(o fleet.ResourceOrder) bool { return o.Kind == fleet.BalancerOrder }))
 	var shared, dedicated int
 	for _, s := range servers {
 		if t, _ := catalog.FindType(s.Type); t.Dedicated {
@@ -255,7 +257,9 @@ func describeLimits(catalog provider.Catalog, servers []client.QuotedServer) str
 	add(len(servers), "server", "servers")
 	add(shared, "shared vCPU", "shared vCPUs")
 	add(dedicated, "dedicated vCPU", "dedicated vCPUs")
-	add(len(servers), "IPv4 address", "IPv4 addresses")
+	add(len(servers)+balancers, "IPv4 address", "IPv4 addresses")
+	add(len(servers)+balancers, "IPv6 network", "IPv6 networks") // Primary IPs too
+	add(balancers, "load balancer", "load balancers")
 	return "Your Hetzner limits must leave room for " + strings.Join(parts, ", ") + ": " + manage.LimitsURL
 }
 

@@ -3,6 +3,7 @@ package cloud
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/lists"
@@ -19,6 +20,12 @@ const networkNote = "The private network holds up to 100 servers, from this proj
 // that an earlier request has ordered in vain, because it is created before the next server.
 func (o *Operations) quoteResources(ctx context.Context, q *quote, p *manage.Purchase, n client.NewServers) error {
 	c := &p.Cluster
+	deleted, err := o.findDeletedResources(ctx, *c)
+	if err != nil {
+		return err
+	}
+	q.deleted = deleted
+	awaitAgain(c, deleted)
 	kinds, err := o.resourcesToCreate(ctx, *c, n)
 	if err != nil {
 		return err
@@ -45,7 +52,7 @@ func (o *Operations) quoteResources(ctx context.Context, q *quote, p *manage.Pur
 			return err
 		}
 		for _, sent := range earlier {
-			if mayExist := sent.Kind == kind && c.Awaits(sent) && !sent.SentAt.IsZero(); mayExist {
+			if mayExist := sent.Kind == kind && c.Awaits(sent) && !sent.SentAt.IsZero(); mayExist && !slices.Contains(deleted, sent) {
 				sent.Agreed = order.Agreed
 				order = sent
 			}
@@ -115,6 +122,7 @@ func orderResources(ctx context.Context, e *store.Edit, q quote, clusterID strin
 		order.ClusterID = clusterID
 		exists := false // an earlier request may have created it since the quote
 		err := e.ChangeCluster(ctx, clusterID, func(c *fleet.Cluster) {
+			awaitAgain(c, q.deleted)
 			if exists = c.LinkedID(order.Kind) != ""; !exists {
 				c.Link(order)
 			}

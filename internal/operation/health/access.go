@@ -3,8 +3,6 @@ package health
 import (
 	"context"
 	"fmt"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -17,18 +15,17 @@ func accessFaults(ctx context.Context, r *operation.Runner, cluster fleet.Cluste
 	if err != nil {
 		return nil, err
 	}
-	for i, g := range grants { // newest first
-		renewed := slices.ContainsFunc(grants[:i], func(r fleet.Grant) bool {
-			return r.Holder == g.Holder && r.API == g.API && slices.Equal(r.Roles, g.Roles)
-		})
+	for _, g := range grants {
 		left, warnBefore := g.ExpiresAt.Sub(r.Now()), min(fleet.GrantRenewalWindow, g.ExpiresAt.Sub(g.At)/4)
-		if renewed || left <= 0 || left > warnBefore || g.ExpiresAt.Sub(g.At) < minGrantForWarning {
+		if g.IsDismissed || left <= 0 || left > warnBefore || g.ExpiresAt.Sub(g.At) < minGrantForWarning {
 			continue
 		}
 		all = append(all, fleet.Fault{
-			Check:  fmt.Sprintf("%s %s of %s as %s", fleet.FaultAccess, g.API, g.Holder, strings.Join(g.Roles, ", ")),
+			Check:  fleet.FaultAccess + " " + g.ID,
 			Reason: fmt.Sprintf("the %sconfig of %s expires on %s", map[fleet.API]string{fleet.TalosAPI: "talos", fleet.KubernetesAPI: "kube"}[g.API], g.Holder, g.ExpiresAt.UTC().Format(time.DateOnly)),
-			Hint:   fleet.Advicef("renew the certificate in the file that %s uses: %s", g.Holder, fleet.Command("cluster access", "renew", cluster.Name, "FILE")),
+			Hint: fleet.Advicef("renew the certificate in the file that %s got on %s: %s. If the file is no longer used: %s",
+				g.Holder, g.At.UTC().Format(time.DateOnly), fleet.Command("cluster access", "renew", cluster.Name, "FILE"),
+				fleet.Command("cluster access", "dismiss", cluster.Name, g.ID)),
 		})
 	}
 

@@ -19,6 +19,7 @@ const (
 // addonCheck is the part of a ClusterReport that covers add-ons.
 type addonCheck struct {
 	faults    []fleet.Fault
+	warnings  []fleet.Fault
 	unchecked []string // values of Fault.Check
 }
 
@@ -52,6 +53,19 @@ func checkAddons(ctx context.Context, r *operation.Runner, c fleet.Cluster, repo
 		case !isChecked:
 			result.unchecked = append(result.unchecked, fleet.FaultAddon+" "+a.Name)
 		}
+	}
+
+	var token fleet.Fault
+	if report.Kubernetes.Problem == "" {
+		token, err = checkToken(ctx, r, c, addons)
+	}
+	switch {
+	case err != nil || report.Kubernetes.Problem != "":
+		result.unchecked = append(result.unchecked, tokenCheck)
+	case token.Detail.Code == fleet.TokenRejected:
+		result.faults = append(result.faults, token)
+	case token.Detail.Code == fleet.TokenOutdated:
+		result.warnings = append(result.warnings, token)
 	}
 	return result, nil
 }

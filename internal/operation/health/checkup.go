@@ -43,6 +43,10 @@ func Check(ctx context.Context, r *operation.Runner, cluster fleet.Cluster) (all
 	if err != nil {
 		return nil, report, err
 	}
+	ending, err := productFaults(ctx, r, cluster)
+	if err != nil {
+		return nil, report, err
+	}
 	unapproved, checked, err := unapprovedCSRFaults(ctx, r, cluster, report)
 	if err != nil {
 		return nil, report, err
@@ -52,8 +56,10 @@ func Check(ctx context.Context, r *operation.Runner, cluster fleet.Cluster) (all
 	if report.addons, err = checkAddons(ctx, r, cluster, report); err != nil {
 		return nil, report, err
 	}
-	all = slices.Concat(report.Faults(), report.Warnings(), expiring, certificateFaults(ctx, r, report), access, backups, groups, unapproved)
-	all = append(all, clockFaults(ctx, r, cluster, report)...)
+	report.workloads = checkWorkloadNeeds(ctx, r, cluster, report)
+	all = slices.Concat(report.Faults(), report.Warnings(), report.addons.warnings, expiring,
+		certificateFaults(ctx, r, report), access, backups, groups, unapproved)
+	all = slices.Concat(all, ending, clockFaults(ctx, r, cluster, report))
 	for i := range all {
 		all[i].ClusterID = cluster.ID
 	}

@@ -1,5 +1,6 @@
 // Package health finds the faults of a cluster. Inspect queries its nodes, etcd and Kubernetes once, and returns a
-// report. Check adds the slower checks: certificates, clocks, inline manifests, add-ons, backups and access.
+// report. Check adds the slower checks: certificates, clocks, inline manifests, add-ons, controllers, private
+// links, backups and access.
 //
 // A report also records what could not be checked, so that an unreachable node does not resolve a fault. The package
 // stores nothing: package reconcile records the faults, and package condition reduces them to causes. Only
@@ -36,6 +37,7 @@ type ClusterReport struct {
 	poweredOff map[string]bool // IDs of servers shut down on purpose; set only by Check
 	manifests  manifestCheck   // set only by Check
 	addons     addonCheck      // set only by Check
+	workloads  workloadCheck   // set only by Check
 }
 
 // IsSwitchedOff reports whether a user has shut the server down through the manager and not started it again.

@@ -23,6 +23,8 @@ func (r ClusterReport) CouldDetect(fault fleet.Fault) bool {
 		return r.manifests.complete
 	case check == fleet.FaultAddon:
 		return !slices.Contains(r.addons.unchecked, fault.Check)
+	case check == fleet.FaultLink || check == fleet.FaultController:
+		return r.workloads.couldDetect(fault)
 	case fault.Check == unapprovedCSRCheck:
 		return r.Kubernetes.Problem == "" && !r.Kubernetes.csrsUnchecked
 	case slices.Contains([]string{fleet.FaultNode, fleet.FaultCordon, fleet.FaultTaint, fleet.FaultAddress, fleet.FaultEndpoint}, check):

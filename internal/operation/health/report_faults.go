@@ -85,7 +85,7 @@ func (r ClusterReport) Faults() []fleet.Fault {
 		all = append(all, fault)
 	}
 	all = append(all, r.manifests.faults...)
-	all = append(all, r.addons.faults...)
+	all = slices.Concat(all, r.addons.faults, r.workloads.faults)
 	if r.areControlPlanesFirewalled() {
 		fault := r.urgentFault(fleet.FaultTalos, "the Talos API (port 50000) is unreachable on the control planes, although Kubernetes responds",
 			fleet.Advicef("check whether a firewall blocks the manager, then refresh: %s", fleet.Command("cluster health", r.Cluster)))

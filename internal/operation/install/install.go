@@ -13,7 +13,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet/verdict"
 	"github.com/talos-manager/talos-manager/internal/manage/patches"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/privatelink"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
+	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
@@ -112,7 +114,39 @@ func (o *Operations) checkServerAndConfig(ctx context.Context, s fleet.Server) e
 	if err := o.firewalls.CheckAdmitsManager(ctx, s); err != nil {
 		return err
 	}
+	if err := o.checkCIDRs(ctx, s); err != nil {
+		return err
+	}
 	return o.checkExtensions(ctx, s)
+}
+
+// checkCIDRs keeps out a node with CIDRs that an apply would refuse. It passes if it cannot tell: a recovery installs while
+// the cluster is down, and a patch may need facts that only the install reads.
+func (o *Operations) checkCIDRs(ctx context.Context, s fleet.Server) error {
+	c, err := o.Store.Cluster(ctx, s.Assignment.ClusterID)
+	if fleet.KindOf(err) == fleet.NotFound { // the quote of a new cluster
+		return nil
+	}
+	if err != nil || c.BootstrappedAt.IsZero() || c.Health.API.Failing() {
+		return err
+	}
+	planes, err := o.Store.ControlPlanes(ctx, c, fleet.Ready)
+	if len(planes) == 0 {
+		return err
+	}
+	var running []byte
+	readErr := o.WithClusterNode(ctx, &c, planes[0], func(ctx context.Context, node *talos.Node) (err error) {
+		running, err = node.MachineConfig(ctx)
+		return err
+	})
+	wanted, renderErr := o.Renderer.MachineConfig(ctx, s)
+	if readErr != nil || renderErr != nil {
+		return ctx.Err()
+	}
+	if err := operation.CheckCIDRChange(ctx, o.Runner, c, running, wanted.YAML); fleet.KindOf(err) == fleet.Refused {
+		return err
+	}
+	return nil
 }
 
 // checkCanStart has the checks that a new install and its dry run share.
@@ -216,7 +250,7 @@ func (o *Operations) installSteps(boot fleet.BootMethod) []workflow.Step {
 		workflow.Step{Name: "hand over the config", Do: o.DriverStep(o.deliverConfig), Timeout: operation.RestartStepTimeout},
 		workflow.Step{Name: "wait for the control plane", Do: o.ServerStep(o.waitForBootstrap)},
 		workflow.Step{Name: "check the node", Do: o.ServerStep(o.verifyInstalledNode)},
-		workflow.Step{Name: stepWaitKubernetes, Do: o.ServerStep(o.waitForNodeReady)},
+		workflow.Step{Name: stepWaitKubernetes, Do: o.ServerStep(o.waitForNodeReady), Timeout: privatelink.StepTimeout},
 		workflow.Step{Name: stepLabel, Do: o.ServerStep(o.labelNode)},
 	)
 }

@@ -82,7 +82,7 @@ func (b *refusingBudget) Take(ctx context.Context, group string, limit provider.
 	if b.id != "" {
 		if step := b.step(b.id); !b.refused[step] {
 			b.refused[step] = true
-			return time.Now().Add(time.Second), nil
+			return time.Now().Add(5 * time.Second), nil // a call waits out a shorter time itself
 		}
 	}
 	return b.MemoryBudget.Take(ctx, group, limit)

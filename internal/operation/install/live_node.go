@@ -4,12 +4,20 @@ import (
 	"context"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation"
 )
 
 // checkNoLiveNode refuses to install over a node that was created externally, or that came up after its install had stopped. It
 // probes the server now, because the records may be stale.
 func (o *Operations) checkNoLiveNode(ctx context.Context, s fleet.Server) error {
-	if s.State == fleet.Broken && o.RunsAsNode(ctx, s) {
+	runs := fleet.ProbeNo
+	if s.State == fleet.Broken {
+		runs = o.hasJoined(ctx, s)
+	}
+	if runs == fleet.ProbeUnknown {
+		return mayBeNodeError(s)
+	}
+	if runs == fleet.ProbeYes {
 		if o.RunsStandalone(ctx, s) { // it never joined, so it has no data of the cluster
 			return nil
 		}
@@ -20,14 +28,46 @@ func (o *Operations) checkNoLiveNode(ctx context.Context, s fleet.Server) error 
 	if s.WasNode() {
 		return nil
 	}
-	if _, err := o.DetectUnadoptedNode(ctx, s); err != nil {
-		return err
-	}
-	s, err := o.Store.Server(ctx, s.ID)
+	answered, err := o.DetectUnadoptedNode(ctx, s)
 	if err != nil {
 		return err
 	}
+	// Without an answer from Kubernetes either, this may be a disaster recovery, which must go on.
+	if !answered && s.Power != fleet.PowerOff && o.isReadyInItsCluster(ctx, s) == fleet.ProbeYes {
+		return unadoptedNodeError(s)
+	}
+	if s, err = o.Store.Server(ctx, s.ID); err != nil {
+		return err
+	}
 	return o.checkInstallable(s)
+}
+
+// hasJoined probes whether a server whose install has stopped runs as a node after all. If Talos is silent, Kubernetes decides.
+func (o *Operations) hasJoined(ctx context.Context, s fleet.Server) fleet.ProbeResult {
+	if o.RunsAsNode(ctx, s) {
+		return fleet.ProbeYes
+	}
+	listed := o.isReadyInItsCluster(ctx, s)
+	if listed == fleet.ProbeNo || operation.RunsConfiguredTalos(ctx, o.Runner, s) == fleet.ProbeNo {
+		return fleet.ProbeNo
+	}
+	return listed
+}
+
+func (o *Operations) isReadyInItsCluster(ctx context.Context, s fleet.Server) fleet.ProbeResult {
+	c, err := o.Store.Cluster(ctx, s.Assignment.ClusterID)
+	if err != nil {
+		return fleet.ProbeUnknown
+	}
+	return operation.IsReadyIn(ctx, o.Runner, c, s)
+}
+
+func mayBeNodeError(s fleet.Server) error {
+	return fleet.Errorf(fleet.Refused, "neither server %s nor Kubernetes answers: it may have joined its cluster, "+
+		"and another install would wipe it", s.Name).
+		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).
+		WithHint("check whether a firewall blocks the manager. If the server hangs, power it off first: %s",
+			fleet.Command("server power", s.Ref(), "off"))
 }
 
 // serverToInstall reads a server. If it is marked as a running node that is not taken over, it is probed again, because it may have

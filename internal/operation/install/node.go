@@ -11,6 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/manage/patches"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/balancer"
+	"github.com/talos-manager/talos-manager/internal/operation/privatelink"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -211,8 +212,10 @@ func (o *Operations) waitForNodeReady(ctx context.Context, run *workflow.Run, s 
 	if err := o.taintOnceRegistered(ctx, run, s); err != nil {
 		return err
 	}
-	_, err := o.WaitForReadyOrNoCNI(ctx, run, s, o.notJoinedReason)
-	return err
+	if _, err := o.WaitForReadyOrNoCNI(ctx, run, s, o.notJoinedReason); err != nil {
+		return err
+	}
+	return privatelink.Await(ctx, o.Runner, run, s)
 }
 
 func (o *Operations) labelNode(ctx context.Context, run *workflow.Run, s fleet.Server) error {

@@ -63,8 +63,11 @@ func (o *Operations) installRetryPoint(
 	case stepWaitKubernetes, stepLabel:
 		return "", nil, o.clusters.EnsureBootstrap(ctx, op.Actor, s)
 	case "boot Talos", stepStartKernel, "hand over the config", "wait for the control plane", "check the node":
-		if o.RunsAsNode(ctx, s) {
+		switch o.hasJoined(ctx, s) {
+		case fleet.ProbeYes:
 			return "check the node", nil, o.clusters.EnsureBootstrap(ctx, op.Actor, s)
+		case fleet.ProbeUnknown:
+			return "", nil, mayBeNodeError(s)
 		}
 	}
 

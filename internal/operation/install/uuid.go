@@ -9,6 +9,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/privatelink"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
 	"github.com/talos-manager/talos-manager/internal/remote/rescue"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
@@ -108,7 +109,7 @@ func (o *Operations) recoverUUIDDefinition() operation.Definition {
 		workflow.Step{
 			Name: "wait for the node", Do: o.DriverStep(o.waitForRecoveredNode), Timeout: operation.RestartStepTimeout,
 		},
-		workflow.Step{Name: stepWaitKubernetes, Do: o.ServerStep(o.waitForNodeReady)},
+		workflow.Step{Name: stepWaitKubernetes, Do: o.ServerStep(o.waitForNodeReady), Timeout: privatelink.StepTimeout},
 		workflow.Step{Name: stepLabel, Do: o.ServerStep(o.labelNode)},
 	)
 	return operation.Definition{

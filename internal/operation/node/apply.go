@@ -64,17 +64,19 @@ const applyKey workflow.Key[applyState] = "apply"
 
 // applyState is the stored progress of an apply. It holds no secrets.
 type applyState struct {
-	Reboots          bool      `json:"reboots,omitempty"`
-	ComparedHash     string    `json:"compared,omitempty"` // of the config that was compared
-	SentAt           time.Time `json:"given,omitzero"`
-	Summary          string    `json:"when,omitempty"`      // what changes, and when it takes effect
-	Services         []string  `json:"services,omitempty"`  // the services that restart
-	DeferredSettings []string  `json:"later,omitempty"`     // settings that are applied but take effect only at the next boot
-	Components       []string  `json:"parts,omitempty"`     // Kubernetes components whose version changes
-	WasUnhealthy     bool      `json:"unwell,omitempty"`    // the new config may or may not repair the node
-	MayDisrupt       bool      `json:"holds,omitempty"`     // some changes take effect at once and may break the node
-	Heartbeat        time.Time `json:"heard,omitzero"`      // the kubelet's last heartbeat once the config was in effect, by the node's clock
-	Manifests        bool      `json:"manifests,omitempty"` // the user's manifests change
+	Reboots            bool      `json:"reboots,omitempty"`
+	ComparedHash       string    `json:"compared,omitempty"` // of the config that was compared
+	SentAt             time.Time `json:"given,omitzero"`
+	Summary            string    `json:"when,omitempty"`               // what changes, and when it takes effect
+	Services           []string  `json:"services,omitempty"`           // the services that restart
+	DeferredSettings   []string  `json:"later,omitempty"`              // settings that are applied but take effect only at the next boot
+	Components         []string  `json:"parts,omitempty"`              // Kubernetes components whose version changes
+	WasUnhealthy       bool      `json:"unwell,omitempty"`             // the new config may or may not repair the node
+	MayDisrupt         bool      `json:"holds,omitempty"`              // some changes take effect at once and may break the node
+	Heartbeat          time.Time `json:"heard,omitzero"`               // the kubelet's last heartbeat once the config was in effect, by the node's clock
+	RestartsController bool      `json:"restartsController,omitempty"` // the controller manager or the scheduler
+	ControllersReadyAt time.Time `json:"controllers,omitzero"`         // since when they have been ready without a gap
+	Manifests          bool      `json:"manifests,omitempty"`          // the user's manifests change
 }
 
 // checkApplyAndNodeName is like checkApply but also refuses a node that was renamed externally. Its name would change back, which
@@ -134,8 +136,15 @@ func (o *Operations) compareConfigs(ctx context.Context, run *workflow.Run, req 
 	if err != nil {
 		return err
 	}
+	restartsController := restartsController(req.Request, plan)
+	if restartsController {
+		if err := o.checkConfigBrokeNoController(ctx, req); err != nil {
+			return err
+		}
+	}
 	return applyKey.Set(ctx, run, applyState{
-		Reboots: plan.reboots, ComparedHash: plan.WantedHash(), Summary: plan.summary(), Services: plan.Prediction.Services,
+		RestartsController: restartsController || state.RestartsController,
+		Reboots:            plan.reboots, ComparedHash: plan.WantedHash(), Summary: plan.summary(), Services: plan.Prediction.Services,
 		Components: state.Components, Manifests: state.Manifests, WasUnhealthy: req.Server.State != fleet.Ready,
 	})
 }
@@ -283,11 +292,13 @@ func (o *Operations) applyRetryPoint(
 	if !operation.HasReachedStep(op, compareStep) { // it has not been confirmed yet
 		return "", nil, nil
 	}
-	values := workflow.Clear(downtimeKey, stuckPodsKey, applyKey, networkTrialKey)
+	values := clearDowntime(applyKey, networkTrialKey)
 	values = append(values, operation.RetriedKey.To(o.Now()))
 	state, _, err := applyKey.Read(ctx, o.Store, op.ID)
-	if len(state.Components) > 0 || state.Manifests { // the retry must still verify them
-		values = append(values, applyKey.To(applyState{Components: state.Components, Manifests: state.Manifests}))
+	if len(state.Components) > 0 || state.Manifests || state.RestartsController { // the retry must still verify them
+		values = append(values, applyKey.To(applyState{
+			Components: state.Components, Manifests: state.Manifests, RestartsController: state.RestartsController,
+		}))
 	}
 	return compareStep, values, err
 }

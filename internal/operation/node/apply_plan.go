@@ -63,6 +63,9 @@ func (o *Operations) planApply(ctx context.Context, req applyRequest) (plan appl
 		if plan.components, err = changedComponents(running, plan.Wanted); err != nil {
 			return plan, plan.RedactError(err)
 		}
+		if err := operation.CheckCIDRChange(ctx, o.Runner, req.Cluster, running, plan.Wanted); err != nil {
+			return plan, err
+		}
 	}
 	if plan.bootsWanted, err = plan.MatchesWanted(persistent); err != nil {
 		return plan, err

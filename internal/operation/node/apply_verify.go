@@ -36,6 +36,9 @@ func (o *Operations) finishApply(ctx context.Context, run *workflow.Run) error {
 	if err := o.waitForComponents(ctx, run, req); err != nil {
 		return err
 	}
+	if err := o.waitForControllers(ctx, run, req, state); err != nil {
+		return err
+	}
 	o.logApplyOutcome(ctx, run, req, state)
 	if err := o.recordPendingReboot(ctx, run, req); err != nil {
 		return err

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
@@ -36,7 +37,7 @@ func (o *Operations) destroyDefinition() operation.Definition {
 				leave = slices.Concat(slices.Insert(o.beforeWipeSteps(options.MovesPods()), 1, move), stepsIf(destroyPlan.wipes, o.wipeSteps()))
 			}
 			return slices.Concat(
-				[]workflow.Step{{Name: inspectServerStep, Do: o.RequestStep(o.planDestroy)}},
+				[]workflow.Step{{Name: inspectServerStep, Do: o.RequestStep(o.planDestroy), Timeout: time.Minute}},
 				stepsIf(destroyPlan.isLiveNode, leave),
 				o.afterLeaveSteps(),
 			), err
@@ -47,9 +48,9 @@ func (o *Operations) destroyDefinition() operation.Definition {
 func (o *Operations) afterLeaveSteps() []workflow.Step {
 	return []workflow.Step{
 		{Name: "take it out of etcd", Do: o.removeDestroyedFromEtcd},
-		{Name: deleteServerStep, Do: o.deleteServer},
+		{Name: deleteServerStep, Do: o.deleteServer, Timeout: time.Minute},
 		{Name: "delete its node", Do: o.deleteDestroyedNode},
-		{Name: "free the server", Do: o.unassignAndMoveEndpointIfAny},
+		{Name: operation.FreeServerStep, Do: o.unassignAndMoveEndpointIfAny},
 		{Name: "see what stays", Do: o.finishDestroy},
 	}
 }
@@ -183,10 +184,10 @@ func (o *Operations) describeDeletion(ctx context.Context, req operation.Request
 			text += req.Warn("It runs Talos with a machine config, and may be a node that the manager does not know. It is not drained, and does not leave etcd.")
 		}
 		return text, nil
-	case !o.needsDrain(req) || o.isAlreadyWiped(ctx, req):
-		return text + " It leaves cluster " + req.Cluster.Name + " without being drained.", nil
+	case !needsDrain(req) || o.isAlreadyWiped(ctx, req):
+		return text + " It leaves cluster " + req.Cluster.Name + " without being drained." + o.previewClaims(ctx, req, stopOf(req)), nil
 	}
-	pods, err := o.previewPods(ctx, req)
+	pods, err := o.previewPods(ctx, req, stopOf(req))
 	return text + " It leaves cluster " + req.Cluster.Name + ". " + pods, err
 }
 
@@ -272,6 +273,11 @@ func (o *Operations) deleteServer(ctx context.Context, run *workflow.Run) error 
 		}
 		if own.order.State != fleet.OrderDeleting && p.Node {
 			if err := o.checkStillLost(ctx, req); err != nil {
+				return err
+			}
+		}
+		if own.order.State != fleet.OrderDeleting && p.isLiveNode() && !p.wipes() {
+			if err := o.checkWorkloads(ctx, run, req, stopOf(req)); err != nil {
 				return err
 			}
 		}
@@ -369,6 +375,6 @@ func (o *Operations) destroyRetryPoint(
 			return waitWipedStep, nil, nil
 		}
 	}
-	values = append(values, downtimeKey.Cleared(), stuckPodsKey.Cleared())
+	values = append(values, clearDowntime()...)
 	return inspectServerStep, values, nil
 }

@@ -32,7 +32,7 @@ func (o *Operations) destroyClusterDefinition() operation.Definition {
 			var options verb.DestroyClusterOptions
 			err := run.Input(&options)
 			steps := []workflow.Step{
-				{Name: "look at the servers", Do: operation.TypedStep(o.Runner, o.planDestroyCluster)},
+				{Name: "look at the servers", Do: operation.TypedStep(o.Runner, o.planDestroyCluster), Timeout: time.Minute},
 				{Name: "end the groups", Do: o.endGroups},
 				{Name: "stop other operations", Do: o.stopOtherOperations},
 				{Name: "cancel the orders", Do: o.cancelOrders},
@@ -47,7 +47,7 @@ func (o *Operations) destroyClusterDefinition() operation.Definition {
 				{Name: "see what stays", Do: o.finishDestroyCluster},
 			})
 			if options.DeleteRecord {
-				steps = append(steps, workflow.Step{Name: verb.DeleteRecordStep, Do: o.deleteClusterRecord})
+				steps = append(steps, workflow.Step{Name: verb.DeleteRecordStep, Do: o.deleteClusterRecord, Timeout: time.Minute})
 			}
 			return steps, err
 		},
@@ -173,7 +173,7 @@ func (o *Operations) deleteClusterRecord(ctx context.Context, run *workflow.Run)
 	if err := o.stopOtherOperations(ctx, run); err != nil {
 		return err
 	}
-	if err := o.checkNoStrayNodes(ctx, c); err != nil {
+	if err := o.checkNoStrayNodes(ctx, c, true); err != nil {
 		return err
 	}
 	err = o.Store.Edit(ctx, "remove cluster "+c.Name, nil, func(e *store.Edit) error {

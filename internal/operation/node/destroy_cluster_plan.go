@@ -48,6 +48,11 @@ func (o *Operations) planDestroyCluster(ctx context.Context, run *workflow.Run, 
 	if err := o.findResources(ctx, req, &d); err != nil {
 		return err
 	}
+	// The preview may have promised to delete load balancers that only Kubernetes can identify.
+	mayBeBrief := !req.Cluster.Health.API.Failing() && o.Now().Sub(run.StepStarted()) < o.Paced(briefOutage)
+	if d.unreachable && mayBeBrief {
+		return o.Wait("the Kubernetes API to respond", drainPollInterval)
+	}
 	return doomedKey.Set(ctx, run, d)
 }
 
@@ -63,7 +68,7 @@ func (o *Operations) findAndCheckDoomed(ctx context.Context, req destroyClusterR
 	}
 	onlyTheRecord := len(d.Servers)+len(d.Wipe) == 0
 	if onlyTheRecord || req.Options.DeleteRecord {
-		return d, o.checkNoStrayNodes(ctx, req.Cluster)
+		return d, o.checkNoStrayNodes(ctx, req.Cluster, req.Options.DeleteRecord)
 	}
 	return d, nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/remote/kube"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -31,7 +32,7 @@ func checkMayDeleteVolumes(ctx context.Context, _ fleet.Operation, input []byte)
 	return rights.Check(ctx, rights.Level{Role: rights.Administrator})
 }
 
-// readKubernetesOnce does not wait for the API, because a broken cluster must be removable too. It skips a cluster
+// readKubernetesOnce repeats a missed query, but does not wait for the API, because a broken cluster must be removable too. It skips a cluster
 // without control planes: another customer may have the endpoint's address by now.
 func (o *Operations) readKubernetesOnce(
 	ctx context.Context, c fleet.Cluster, read func(context.Context, *kube.Cluster) error,
@@ -39,7 +40,7 @@ func (o *Operations) readKubernetesOnce(
 	if planes, err := o.Store.ControlPlanes(ctx, c, fleet.NodeStates...); len(planes) == 0 {
 		return err
 	}
-	return o.tryKubernetes(ctx, c.ID, read)
+	return probe.RetryMissed(ctx, func() error { return operation.QueryKubernetes(ctx, o.Runner, c.ID, read) })
 }
 
 // findResources adds to d what is deleted besides servers, and what stays.
@@ -95,6 +96,7 @@ func (o *Operations) planTeardown(
 	return p.PlanTeardown(ctx, manage.TeardownRequest{
 		ClusterID: req.Cluster.ID, Balancers: req.Options.DeleteLoadBalancers, Volumes: req.Options.DeleteVolumes,
 		Kubernetes: d.Kubernetes, Deleted: deleted,
+		Open: func(ctx context.Context, id string) (manage.Workloads, error) { return o.Kubernetes(ctx, id) },
 	})
 }
 
@@ -104,7 +106,7 @@ func (o *Operations) resourceSteps(options verb.DestroyClusterOptions) (steps []
 		do := func(ctx context.Context, run *workflow.Run, req destroyClusterRequest) error {
 			return o.WaitIfBusy(o.deleteResources(ctx, run, req, kind), "Hetzner")
 		}
-		steps = append(steps, workflow.Step{Name: name, Do: operation.TypedStep(o.Runner, do)})
+		steps = append(steps, workflow.Step{Name: name, Do: operation.TypedStep(o.Runner, do), Timeout: time.Minute})
 	}
 	if options.DeleteLoadBalancers {
 		add("delete the load balancers", provider.Balancer)

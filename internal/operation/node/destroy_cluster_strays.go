@@ -11,13 +11,14 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/remote/kube"
+	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
 // checkNoStrayNodes refuses while a machine that is not a member accepts the cluster's credentials. Without the record,
 // nobody could log in to it.
-func (o *Operations) checkNoStrayNodes(ctx context.Context, c fleet.Cluster) error {
-	candidates, err := o.findStrayCandidates(rights.Unscoped(ctx), c)
+func (o *Operations) checkNoStrayNodes(ctx context.Context, c fleet.Cluster, deletesRecord bool) error {
+	candidates, listed, err := o.findStrayCandidates(rights.Unscoped(ctx), c)
 	if err != nil {
 		return err
 	}
@@ -28,16 +29,13 @@ func (o *Operations) checkNoStrayNodes(ctx context.Context, c fleet.Cluster) err
 	private := lists.Filter(candidates, isKnownOnlyPrivately)
 	candidates = slices.Concat(unknown, slices.DeleteFunc(candidates, isKnownOnlyPrivately))
 
-	runs := make([]bool, len(candidates))
+	runs := make([]fleet.ProbeResult, len(candidates))
 	operation.ForEachParallel(len(candidates), func(i int) {
 		s := candidates[i]
 		s.Assignment.ClusterID = c.ID
-		if o.Prober.Talos(ctx, s).Configured {
-			_, err := o.BootID(ctx, s)
-			runs[i] = err == nil
-		}
+		runs[i] = o.acceptsCredentials(ctx, s)
 	})
-	if i := slices.Index(runs, true); i >= 0 {
+	if i := slices.Index(runs, fleet.ProbeYes); i >= 0 {
 		include := fleet.Advicef("%s", fleet.Command("server assign", candidates[i].Ref(), "--cluster", c.Name))
 		if i < len(unknown) {
 			include = fleet.Advicef("%s && %s", fleet.Command("account leftovers", "", "--take-over", unknown[i].Name), include)
@@ -53,7 +51,49 @@ func (o *Operations) checkNoStrayNodes(ctx context.Context, c fleet.Cluster) err
 			WithHint("power it off or delete it, and repeat the command after a minute. " +
 				"To remove it with the cluster, sync or add its server first")
 	}
+	for i, s := range candidates {
+		if !deletesRecord || runs[i] != fleet.ProbeUnknown || !listed[s.Name] && !o.wasLastIn(ctx, c, s) {
+			continue
+		}
+		remedy := fleet.Advicef("power it off")
+		if s.Provider == fleet.Manual { // no provider confirms that
+			remedy = fleet.Advicef("if it is off, remove it: %s", fleet.Command("server remove", s.Ref()))
+		}
+		return fleet.Errorf(fleet.Refused, "%s does not answer, and may still run as a node of cluster %s", s.Name, c.Name).
+			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).
+			WithHint("%s. Then repeat the command. Or keep the cluster's secrets: %s", remedy, fleet.Command("down", c.Name, "--keep-record"))
+	}
 	return ctx.Err()
+}
+
+// wasLastIn reports whether a server was in the cluster, and no operation has removed it. Without any operation, as after
+// a restore, it goes by the name.
+func (o *Operations) wasLastIn(ctx context.Context, c fleet.Cluster, s fleet.Server) bool {
+	last, err := operation.LastOperationOn(ctx, o.Runner, s)
+	if last.ID == "" {
+		return err != nil || strings.HasPrefix(s.Name, c.Name+"-")
+	}
+	return last.ClusterID == c.ID && !operation.HasFreedServer(last)
+}
+
+// acceptsCredentials probes whether a server runs Talos with the CA of the cluster that it is assigned to.
+func (o *Operations) acceptsCredentials(ctx context.Context, s fleet.Server) fleet.ProbeResult {
+	if runs := operation.RunsConfiguredTalos(ctx, o.Runner, s); runs != fleet.ProbeYes {
+		return runs
+	}
+	_, err := operation.ConfirmedBootID(ctx, o.Runner, s)
+	return resultOfLogin(err)
+}
+
+// resultOfLogin reports whether a node has accepted a cluster's credentials.
+func resultOfLogin(err error) fleet.ProbeResult {
+	switch {
+	case err == nil:
+		return fleet.ProbeYes
+	case talos.IsUnknownCA(err):
+		return fleet.ProbeNo
+	}
+	return fleet.ProbeUnknown
 }
 
 // isKnownOnlyPrivately reports whether a candidate has no record and a private address. The manager may be outside that
@@ -90,8 +130,11 @@ func (o *Operations) findUnknownServers(ctx context.Context, c fleet.Cluster) (a
 }
 
 // findStrayCandidates returns the unassigned servers that were nodes, or are named like the cluster's ordered servers,
-// or that Kubernetes lists. Kubernetes may also list nodes that have no record.
-func (o *Operations) findStrayCandidates(ctx context.Context, c fleet.Cluster) (candidates []fleet.Server, err error) {
+// or that Kubernetes lists. Kubernetes may also list nodes that have no record. listed has the names of those that it lists.
+func (o *Operations) findStrayCandidates(
+	ctx context.Context, c fleet.Cluster,
+) (candidates []fleet.Server, listed map[string]bool, err error) {
+	listed = map[string]bool{}
 	var nodes []kube.Node
 	_ = o.readKubernetesOnce(ctx, c, func(ctx context.Context, k *kube.Cluster) (err error) {
 		nodes, err = k.Nodes(ctx)
@@ -103,14 +146,14 @@ func (o *Operations) findStrayCandidates(ctx context.Context, c fleet.Cluster) (
 		runsOnServer := func(n kube.Node) bool { return n.Name == s.Hostname() || slices.ContainsFunc(n.IPs, s.HasAddress) }
 		mayBeNode := s.WasNode() || strings.HasPrefix(s.Name, c.Name+"-") || slices.ContainsFunc(nodes, runsOnServer)
 		if mayBeNode && !s.Assignment.Assigned() && s.MissingAt.IsZero() {
-			candidates = append(candidates, s)
+			candidates, listed[s.Name] = append(candidates, s), slices.ContainsFunc(nodes, runsOnServer)
 		}
 		nodes = slices.DeleteFunc(nodes, runsOnServer)
 	}
 	for _, n := range nodes {
 		if n.Ready && len(n.IPs) > 0 {
-			candidates = append(candidates, fleet.Server{Name: n.Name, IPv4: n.IPs[0]})
+			candidates, listed[n.Name] = append(candidates, fleet.Server{Name: n.Name, IPv4: n.IPs[0]}), true
 		}
 	}
-	return candidates, err
+	return candidates, listed, err
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/balancer"
 	"github.com/talos-manager/talos-manager/internal/operation/etcd"
+	"github.com/talos-manager/talos-manager/internal/operation/privatelink"
 	"github.com/talos-manager/talos-manager/internal/remote/kube"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -52,7 +53,7 @@ func (o *Operations) uncordonIfCordoned(ctx context.Context, run *workflow.Run) 
 func (o *Operations) afterBootSteps() []workflow.Step {
 	return []workflow.Step{
 		{Name: "wait for Talos", Do: o.waitForNewBoot},
-		{Name: "wait for the node", Do: o.RequestStep(o.waitForReadyAfterBoot)},
+		{Name: "wait for the node", Do: o.RequestStep(o.waitForReadyAfterBoot), Timeout: privatelink.StepTimeout},
 		{Name: "wait for etcd", Do: o.RequestStep(o.waitForEtcdCatchUp)},
 	}
 }
@@ -88,24 +89,32 @@ type downtimeState struct {
 
 const downtimeKey = workflow.Key[downtimeState](operation.ShutdownKey)
 
-// askAboutBlockedPods asks a person about pods that can never be evicted, before anything is changed.
+// clearDowntime returns the edits for a retry that drains the node anew, and those that clear other keys.
+func clearDowntime(other ...interface{ Cleared() workflow.Edit }) []workflow.Edit {
+	return append(workflow.Clear(downtimeKey, stuckPodsKey, drainedKey, lossKey), workflow.Clear(other...)...)
+}
+
+// askAboutBlockedPods asks a person about pods that can never be evicted, and about losses that are not confirmed, before
+// anything is changed.
 func (o *Operations) askAboutBlockedPods(ctx context.Context, run *workflow.Run, req operation.Request) error {
-	if !o.needsDrain(req) {
+	if !needsDrain(req) {
 		return run.NotNeeded(nil)
 	}
-	pods, err := o.podsToEvict(ctx, req)
-	if err != nil {
+	if err := o.checkNodeNameIfUp(ctx, req); err != nil {
 		return err
 	}
-	stuck := slices.DeleteFunc(pods, func(pod kube.DrainPod) bool { return !pod.Permanent })
-	if len(stuck) == 0 {
-		return nil
-	}
-	return o.handleStuckPods(ctx, run, req, stuck)
+	return o.withKubernetes(ctx, req.Cluster.ID, func(k *kube.Cluster) error {
+		impact, err := o.assessAndCheckLosses(ctx, run, req, k, stopOf(req))
+		stuck := slices.DeleteFunc(impact.Pods, func(pod kube.DrainPod) bool { return !pod.Permanent })
+		if err != nil || len(stuck) == 0 {
+			return err
+		}
+		return o.handleStuckPods(ctx, run, req, stuck)
+	})
 }
 
 // needsDrain reports whether the node's pods are moved before it goes down.
-func (o *Operations) needsDrain(req operation.Request) bool {
+func needsDrain(req operation.Request) bool {
 	options, ok := req.Options.(disruptionOptions)
 	return ok && options.MovesPods() && req.Server.IsNode() && !req.Cluster.BootstrappedAt.IsZero()
 }
@@ -116,7 +125,7 @@ func (o *Operations) acquireLocks(ctx context.Context, run *workflow.Run, req op
 	if err := o.waitUntilMayGoDown(ctx, run, req); err != nil {
 		return err
 	}
-	if o.needsDrain(req) {
+	if needsDrain(req) {
 		if err := o.LockPodMoves(ctx, run, req); err != nil {
 			return err
 		}
@@ -167,7 +176,7 @@ func (o *Operations) requestShutdownOnce(ctx context.Context, run *workflow.Run,
 	case alreadySent && o.Now().Before(state.RequestedAt.Add(o.Paced(providerActionDelay))):
 		return o.Wait("evidence that this was requested before the manager stopped", providerActionDelay/4)
 	case bootErr != nil && !hard:
-		return talosUnreachableError(req.Server, bootErr)
+		return o.waitOutTalosOutage(run, req.Server, bootErr)
 	}
 	if err := o.waitUntilMayGoDown(ctx, run, req); err != nil { // another control plane may have failed during the drain
 		return err
@@ -177,6 +186,12 @@ func (o *Operations) requestShutdownOnce(ctx context.Context, run *workflow.Run,
 			return err
 		}
 		if err := o.checkNodeName(ctx, req); err != nil { // it may have been renamed since the drain
+			return err
+		}
+	}
+
+	if state.RequestedAt.IsZero() { // afterwards the node may be going down, with the only API server
+		if err := o.checkWorkloads(ctx, run, req, stopOf(req)); err != nil {
 			return err
 		}
 	}
@@ -260,6 +275,9 @@ func (o *Operations) waitForReadyAfterBoot(ctx context.Context, run *workflow.Ru
 	if err != nil {
 		return err
 	}
+	if err := privatelink.Await(ctx, o.Runner, run, req.Server); err != nil {
+		return err
+	}
 	o.restoreTraffic(ctx, run)
 	if awaitsCNI || req.Server.State != fleet.Unhealthy {
 		return nil
@@ -283,7 +301,7 @@ func (o *Operations) downtimeRetryPoint(
 	if !operation.HasReachedStep(op, inspectNodeStep) { // it has not been confirmed yet
 		return "", nil, nil
 	}
-	retryValues := workflow.Clear(downtimeKey, stuckPodsKey)
+	retryValues := clearDowntime()
 	if !slices.Contains([]string{"wait for Talos", "wait for the node", "wait for etcd", waitOffStep, "uncordon the node"}, op.Step) {
 		return inspectNodeStep, retryValues, nil
 	}
@@ -298,9 +316,21 @@ func (o *Operations) downtimeRetryPoint(
 	return inspectNodeStep, retryValues, nil
 }
 
+// waitOutTalosOutage fails only if the step has lasted for a while.
+func (o *Operations) waitOutTalosOutage(run *workflow.Run, s fleet.Server, err error) error {
+	if o.Now().Sub(run.StepStarted()) < o.Paced(briefOutage) {
+		return o.Wait("Talos on "+s.Name+" to respond ("+talos.ErrorText(err)+")", drainPollInterval)
+	}
+	return talosUnreachableError(s, err)
+}
+
 // describeDowntime describes what stops and what moves when the node goes down.
 func (o *Operations) describeDowntime(ctx context.Context, req operation.Request) (string, error) {
-	pods, err := o.previewPods(ctx, req)
+	return o.describeStop(ctx, req, stopOf(req))
+}
+
+func (o *Operations) describeStop(ctx context.Context, req operation.Request, stop kube.Stop) (string, error) {
+	pods, err := o.previewPods(ctx, req, stop)
 	if err != nil {
 		return "", err
 	}

@@ -34,12 +34,13 @@ func checkIsKubernetesNode(_ context.Context, req operation.Request) error {
 
 func (o *Operations) drainQuestion(ctx context.Context, req operation.Request) (fleet.Question, error) {
 	q := fleet.Question{Title: fmt.Sprintf("Drain node %s?", req.Server.Hostname()), Answers: []string{req.Server.Name}}
-	pods, err := o.podsToEvict(ctx, req)
-	if err != nil {
-		return q, err
+	pods, err := o.previewPods(ctx, req, stopOf(req))
+	if o.isOff(ctx, req.Server) {
+		pods = "Its server is powered off, so its pods are deleted and their volumes are released. " +
+			"It has the taint node.kubernetes.io/out-of-service until it is back."
 	}
-	q.Text = q.Title + " " + describeDrain(pods, "These pods stay on it")
-	return q, nil
+	q.Text = q.Title + " " + pods
+	return q, err
 }
 
 // makeCordonPermanent turns the operation's cordon into one that only a person removes.
@@ -56,11 +57,11 @@ func (o *Operations) makeCordonPermanent(ctx context.Context, run *workflow.Run,
 		if err := o.cordonPermanently(ctx, run, req, k); err != nil {
 			return err
 		}
-		stayed, err := k.PodsToEvict(ctx, req.Server.Hostname(), false)
+		stayed, err := k.AssessNode(ctx, stopOf(req))
 		if err != nil {
 			return err
 		}
-		reportRemainingPods(ctx, run, stayed)
+		reportRemainingPods(ctx, run, stayed.Pods)
 		return nil
 	})
 }
@@ -76,5 +77,5 @@ func reportRemainingPods(ctx context.Context, run *workflow.Run, remaining []kub
 	default:
 		run.SetOutcome(fmt.Sprintf("Drained, %d pods stayed", len(remaining)))
 	}
-	run.Warn(ctx, "still on the node: %s", formatPodsWithReasons(remaining))
+	run.Warn(ctx, "still on the node: %s", kube.FormatPodsWithReasons(remaining))
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/remote/kube"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
@@ -128,12 +129,20 @@ func (o *Operations) encryptQuestion(ctx context.Context, req operation.Request)
 		return fleet.Question{Title: fmt.Sprintf("The disks of %s match the saved config", req.Server.Name)}, nil
 	}
 	q := fleet.Question{Title: fmt.Sprintf("Change the disk encryption of %s?", req.Server.Name), Answers: []string{req.Server.Name}}
-	downtime, err := o.describeDowntime(ctx, req)
+	downtime, err := o.describeStop(ctx, req, stopOfEncryption(req, plan.volumesToRecreate()))
 	q.Text = strings.Join([]string{q.Title, plan.describe(), downtime}, " ")
 	if slices.Contains(plan.volumesToRecreate(), ephemeralVolume) {
 		q.Text += " Pod data on its disk is lost."
 	}
 	return q, err
+}
+
+func stopOfEncryption(req operation.Request, recreated []string) kube.Stop {
+	stop := stopOf(req)
+	if slices.ContainsFunc(recreated, func(volume string) bool { return volume != stateVolume }) {
+		stop.Fate = kube.LosesDisks
+	}
+	return stop
 }
 
 // verifyEncryption checks that the disks now match the settings.
@@ -183,7 +192,7 @@ func (o *Operations) encryptRetryPoint(
 	if _, bootErr := o.BootID(ctx, s); bootErr != nil && !state.RequestedAt.IsZero() && operation.HasReachedStep(op, recreateVolumesStep) { // it is restarting
 		return "", nil, nil
 	}
-	return compareDisksStep, workflow.Clear(downtimeKey, stuckPodsKey, encryptStateKey), nil
+	return compareDisksStep, clearDowntime(encryptStateKey), nil
 }
 
 // groupDiskChanges groups the volumes that get the same change.

@@ -8,6 +8,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/rollout"
+	"github.com/talos-manager/talos-manager/internal/remote/kube"
 )
 
 func (o *Operations) encryptClusterDefinition() operation.Definition {
@@ -32,5 +33,6 @@ func (o *Operations) previewEncrypt(ctx context.Context, _ any, req operation.Re
 		return change, err
 	}
 	change.GoesDown, change.Summary = true, plan.describe()
+	change.DeletesData = stopOfEncryption(req, plan.volumesToRecreate()).Fate == kube.LosesDisks
 	return change, o.checkEncryptPlan(ctx, req, plan)
 }

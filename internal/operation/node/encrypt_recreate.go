@@ -38,6 +38,9 @@ func (o *Operations) recreateVolumes(ctx context.Context, run *workflow.Run, req
 		if progress.VolumesToRecreate = plan.volumesToRecreate(); len(progress.VolumesToRecreate) == 0 {
 			return encryptStateKey.Set(ctx, run, progress)
 		}
+		if err := o.checkWorkloads(ctx, run, req, stopOfEncryption(req, progress.VolumesToRecreate)); err != nil {
+			return err
+		}
 		if slices.Contains(progress.VolumesToRecreate, stateVolume) && plan.configSource != "" {
 			if err := o.issueConfigCode(ctx, run, req, plan.configSource); err != nil {
 				return err

@@ -7,14 +7,13 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 	"github.com/talos-manager/talos-manager/internal/operation"
-	"github.com/talos-manager/talos-manager/internal/operation/probe"
 )
 
 // checkNotInUse refuses to destroy a server that may be in use although the records say otherwise.
 func (o *Operations) checkNotInUse(ctx context.Context, req operation.Request, own ownership) error {
 	s := req.Server
 	if own.ours && !own.gone && !s.Assignment.Assigned() && own.listed.Power != fleet.PowerOff {
-		if err := o.checkNoUnrecordedNode(ctx, s); err != nil {
+		if err := o.checkNoUnrecordedNode(ctx, s, isDeclaredLost(req)); err != nil {
 			return err
 		}
 	}
@@ -32,43 +31,40 @@ func (o *Operations) checkNotInUse(ctx context.Context, req operation.Request, o
 }
 
 // checkNoUnrecordedNode refuses an unassigned server that runs as a node, as after a restore. Deleting it would skip the
-// drain and the cluster's approval.
-func (o *Operations) checkNoUnrecordedNode(ctx context.Context, s fleet.Server) error {
+// drain and the cluster's approval. A server that may be one must be declared lost.
+func (o *Operations) checkNoUnrecordedNode(ctx context.Context, s fleet.Server, isLost bool) error {
 	ctx = rights.Unscoped(ctx)
 	clusters, err := o.Store.Clusters(ctx)
 	if err != nil {
 		return err
 	}
-	isConfigured, isNode := o.Prober.Talos(ctx, s).Configured, make([]bool, len(clusters))
-	operation.ForEachParallel(len(clusters), func(i int) {
-		if isNode[i] = o.isReadyIn(ctx, clusters[i], s); !isNode[i] && isConfigured {
-			_, err := o.IdentifyNode(ctx, &clusters[i], s)
-			isNode[i] = err == nil
-		}
-	})
-	i := slices.Index(isNode, true)
-	if i < 0 {
+	runs, isNode := operation.RunsConfiguredTalos(ctx, o.Runner, s), make([]fleet.ProbeResult, len(clusters))
+	if runs == fleet.ProbeNo {
 		return nil
 	}
-	return fleet.Errorf(fleet.Refused, "server %s is not deleted: it is a running node of cluster %s", s.Name, clusters[i].Name).
-		WithHint("adopt it: %s. You can then drain and delete it: %s",
-			fleet.Command("server adopt", s.Ref(), "--cluster", clusters[i].Name), fleet.Command("server destroy", s.Ref()))
+	operation.ForEachParallel(len(clusters), func(i int) { isNode[i] = o.isNodeOf(ctx, clusters[i], s, runs) })
+
+	if i := slices.Index(isNode, fleet.ProbeYes); i >= 0 {
+		return fleet.Errorf(fleet.Refused, "server %s is not deleted: it is a running node of cluster %s", s.Name, clusters[i].Name).
+			WithCause(fleet.Cause{Code: fleet.CodeIsNode}).
+			WithHint("adopt it: %s. You can then drain and delete it: %s",
+				fleet.Command("server adopt", s.Ref(), "--cluster", clusters[i].Name), fleet.Command("server destroy", s.Ref()))
+	}
+	if isUnknown := runs == fleet.ProbeUnknown || slices.Contains(isNode, fleet.ProbeUnknown); isUnknown && !isLost {
+		return fleet.Errorf(fleet.Refused, "server %s is not deleted: it is on but does not answer, so it may be a running node", s.Name).
+			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).
+			WithHint("check whether a firewall blocks the manager. If nothing needs the server: %s",
+				fleet.Command("server destroy", s.Ref(), "--lost"))
+	}
+	return nil
 }
 
-// isReadyIn reports whether a cluster has a Ready node with the server's address.
-func (o *Operations) isReadyIn(ctx context.Context, c fleet.Cluster, s fleet.Server) bool {
-	ctx, cancel := o.Prober.WithTimeout(ctx, probe.Query)
-	defer cancel()
-	k, err := o.Kubernetes(ctx, c.ID)
-	if err != nil {
-		return false
+// isNodeOf asks the cluster, and then the server if it runs a configured Talos.
+func (o *Operations) isNodeOf(ctx context.Context, c fleet.Cluster, s fleet.Server, runs fleet.ProbeResult) fleet.ProbeResult {
+	listed := operation.IsReadyIn(ctx, o.Runner, c, s)
+	if listed == fleet.ProbeYes || runs != fleet.ProbeYes {
+		return listed
 	}
-	defer k.Close()
-	nodes, _ := k.Nodes(ctx) // one unreachable cluster must not block all deletions
-	for _, n := range nodes {
-		if n.Ready && slices.ContainsFunc(n.IPs, s.HasAddress) {
-			return true
-		}
-	}
-	return false
+	_, err := o.IdentifyNode(ctx, &c, s)
+	return resultOfLogin(err)
 }

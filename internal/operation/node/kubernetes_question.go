@@ -7,7 +7,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/addon"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/rollout"
 	"github.com/talos-manager/talos-manager/internal/remote/kube"
@@ -57,6 +59,16 @@ func (o *Operations) upgradeKubernetesQuestion(ctx context.Context, req kubernet
 	if removed != "" {
 		req.Warn(removed)
 		text = append(text, removed)
+	}
+	addons, err := o.Store.Addons(ctx, req.Cluster.ID)
+	if err != nil {
+		return q, err
+	}
+	for _, a := range lists.Filter(addons, fleet.Addon.IsManaged) {
+		builtin, _ := addon.Lookup(a.Name)
+		for _, warning := range builtin.KubernetesWarnings(a.Version, u.To) {
+			text = append(text, strings.TrimSpace(req.Warn("Add-on "+a.Name+": "+warning+".")))
+		}
 	}
 	manifests, _, err := o.describeManifestSync(ctx, req.Request)
 	if err != nil {

@@ -171,7 +171,7 @@ func (o *Operations) describeLeave(ctx context.Context, req operation.Request) (
 
 	etcdText += endpointMoveText(req)
 	if isDeclaredLost(req) {
-		q.Text = q.Title + " " + lostServerWarning(s) + etcdText
+		q.Text = q.Title + " " + lostServerWarning(s) + o.previewClaims(ctx, req, stopOf(req)) + etcdText
 		return q, nil
 	}
 	wipeText, err := o.describeWipe(ctx, req)
@@ -202,10 +202,10 @@ func (o *Operations) describeWipe(ctx context.Context, req operation.Request) (s
 	}
 
 	text := []string{p.String(), "Its pods stop without a drain."}
-	if o.needsDrain(req) {
-		if text[1], err = o.previewPods(ctx, req); err != nil {
-			return "", err
-		}
+	if !needsDrain(req) {
+		text[1] += o.previewClaims(ctx, req, stopOf(req))
+	} else if text[1], err = o.previewPods(ctx, req, stopOf(req)); err != nil {
+		return "", err
 	}
 	if slices.Contains(p.DeletedVolumes(p.volumes), ephemeralVolume) {
 		text = append(text, "Pod data on its disk is lost.")

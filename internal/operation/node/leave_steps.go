@@ -24,7 +24,7 @@ func (o *Operations) removeFromClusterSteps() []workflow.Step {
 }
 
 func (o *Operations) removeAndUnassignSteps() []workflow.Step {
-	return append(o.removeFromClusterSteps(), workflow.Step{Name: "free the server", Do: o.unassignServer})
+	return append(o.removeFromClusterSteps(), workflow.Step{Name: operation.FreeServerStep, Do: o.unassignServer})
 }
 
 // verifyLost checks once more that a server declared lost is really gone.
@@ -91,10 +91,17 @@ func (o *Operations) deleteNode(ctx context.Context, run *workflow.Run, req oper
 	if err := o.RecordNodeLeft(ctx, req.Cluster.ID, req.Server.Hostname()); err != nil {
 		return err
 	}
-	err := o.withKubernetes(ctx, req.Cluster.ID, func(k *kube.Cluster) error { return k.DeleteNode(ctx, req.Server.Hostname()) })
+	isReleasing := false
+	err := o.withKubernetes(ctx, req.Cluster.ID, func(k *kube.Cluster) error {
+		err := o.releaseVolumesOfLostNode(ctx, run, req, k)
+		if _, isReleasing = errors.AsType[*workflow.Pause](err); err != nil {
+			return err
+		}
+		return k.DeleteNode(ctx, req.Server.Hostname())
+	})
 	_, paused := errors.AsType[*workflow.Pause](err)
 	switch {
-	case paused && req.Options.(disruptionOptions).AllowsQuorumLoss():
+	case paused && !isReleasing && req.Options.(disruptionOptions).AllowsQuorumLoss():
 		run.Warn(ctx, "the Kubernetes API is unreachable: the Node object %s was not deleted", req.Server.Hostname())
 		run.SetOutcome("Done, Node object not deleted")
 		return nil

@@ -24,7 +24,7 @@ func (o *Operations) waitUntilKnownDead(ctx context.Context, req operation.Reque
 // checkLostFlag refuses a server that is declared lost but answers, or that should leave gracefully but does not answer. The
 // hints explain how to request the other mode.
 func (o *Operations) checkLostFlag(ctx context.Context, s fleet.Server, declaredLost bool, gracefulHint, lostHint fleet.Advice) error {
-	_, bootErr := o.BootID(ctx, s)
+	_, bootErr := operation.ConfirmedBootID(ctx, o.Runner, s)
 	switch {
 	case declaredLost && bootErr == nil:
 		if s.Assignment.Role == fleet.Worker && o.IsDeletedAtProvider(ctx, s) {

@@ -12,7 +12,7 @@ import (
 // checkNodeName refuses to drain a node whose Kubernetes name differs from the records. The drain would empty a stale node
 // object, and the real pods would stop without eviction. It returns a fleet.Unavailable error if Talos does not answer.
 func (o *Operations) checkNodeName(ctx context.Context, req operation.Request) error {
-	if !o.needsDrain(req) {
+	if !needsDrain(req) {
 		return nil
 	}
 	node, err := o.ConnectWith(ctx, &req.Cluster, req.Server)

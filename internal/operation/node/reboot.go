@@ -51,7 +51,7 @@ func (o *Operations) checkReboot(ctx context.Context, req rebootRequest) error {
 		return err
 	}
 	if !options.Hard {
-		if _, err := o.BootID(ctx, s); err != nil {
+		if _, err := operation.ConfirmedBootID(ctx, o.Runner, s); err != nil {
 			return talosUnreachableError(s, err)
 		}
 	}
@@ -86,6 +86,10 @@ func hardRebootHint(s fleet.Server) fleet.Advice {
 		return fleet.Advicef("reboot it manually")
 	case s.Power == fleet.PowerOff:
 		return fleet.Advicef("power it on: %s", fleet.Command("server power", s.Ref(), "on"))
+	}
+	if s.State == fleet.Ready {
+		return fleet.Advicef("it was healthy at the last check, so try again, or check whether a firewall blocks the manager. "+
+			"If it hangs, reboot it through its provider: %s", fleet.Command("server reboot", s.Ref(), "--hard"))
 	}
 	return fleet.Advicef("reboot it through its provider: %s", fleet.Command("server reboot", s.Ref(), "--hard"))
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
+	"github.com/talos-manager/talos-manager/internal/remote/kube"
 	"github.com/talos-manager/talos-manager/internal/remote/kube/answers"
 	"github.com/talos-manager/talos-manager/internal/simulator/hetzner"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
@@ -113,7 +114,7 @@ func checkDrain(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
 	l.RunPod(t, "worker-1", "moves", nil)
 	runOnWorker(t, l, verb.Drain.Kind, `{"yes": true}`)
-	if all, err := l.Kube(t).PodsToEvict(t.Context(), "worker-1", false); err != nil || len(all) != 0 {
+	if all, err := l.Kube(t).AssessNode(t.Context(), kube.Stop{Node: "worker-1"}); err != nil || len(all.Pods) != 0 {
 		t.Errorf("after its drain, the node has %v, %v", all, err)
 	}
 	runOnWorker(t, l, verb.Reboot.Kind, `{"yes": true}`)

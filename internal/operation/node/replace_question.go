@@ -71,7 +71,8 @@ func privateIPSuffix(s fleet.Server) string {
 
 func (o *Operations) describeOldServerLeave(ctx context.Context, req replaceRequest) (string, error) {
 	if req.Options.Lost {
-		return fmt.Sprintf("%s is forcibly removed from the cluster. %s", req.Server.Name, lostServerWarning(req.Server)), nil
+		return fmt.Sprintf("%s is forcibly removed from the cluster. %s", req.Server.Name,
+			lostServerWarning(req.Server)+o.previewClaims(ctx, req.Request, stopOf(req.Request))), nil
 	}
 	wipeText, err := o.describeWipe(ctx, req.Request)
 	return fmt.Sprintf("%s leaves the cluster, and its data is deleted. %s", req.Server.Name, wipeText), err

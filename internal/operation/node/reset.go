@@ -149,7 +149,7 @@ func (o *Operations) resetRetryPoint(
 		return "", nil, err
 	}
 	if op.Step == verifyVolumesStep { // it came back with its data
-		return inspectNodeStep, workflow.Clear(downtimeKey, stuckPodsKey, volumeFingerprintsKey), nil
+		return inspectNodeStep, clearDowntime(volumeFingerprintsKey), nil
 	}
 	options, err := operation.InputOf[verb.ResetOptions](ctx, o.Runner, op.ID)
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 
 const (
 	resetStep     = "reset the server"
-	waitWipedStep = "wait until it is wiped"
+	waitWipedStep = operation.WaitWipedStep
 	verifyOffStep = "make sure that it stays off"
 )
 

@@ -355,7 +355,7 @@ func (o *Operations) rollbackRetryPoint(
 	ctx context.Context, op fleet.Operation, s fleet.Server,
 ) (string, []workflow.Edit, error) {
 	if op.Step == "check the Talos before" {
-		return inspectNodeStep, workflow.Clear(downtimeKey, stuckPodsKey, rollbackKey), nil
+		return inspectNodeStep, clearDowntime(rollbackKey), nil
 	}
 	return o.downtimeRetryPoint(ctx, op, s)
 }

@@ -83,10 +83,10 @@ func (o *Operations) divertTraffic(ctx context.Context, run *workflow.Run, k *ku
 
 // divertTrafficWithoutDrain only logs a failure, because such an operation must work while Kubernetes is down.
 func (o *Operations) divertTrafficWithoutDrain(ctx context.Context, run *workflow.Run, req operation.Request) error {
-	if o.needsDrain(req) || req.Server.State != fleet.Ready || req.Cluster.BootstrappedAt.IsZero() {
+	if needsDrain(req) || req.Server.State != fleet.Ready || req.Cluster.BootstrappedAt.IsZero() {
 		return nil
 	}
-	err := o.tryKubernetes(ctx, req.Cluster.ID, func(queryCtx context.Context, k *kube.Cluster) error {
+	err := operation.QueryKubernetes(ctx, o.Runner, req.Cluster.ID, func(queryCtx context.Context, k *kube.Cluster) error {
 		if traffic, err := k.BalancedTraffic(queryCtx); err != nil || traffic.Services == 0 {
 			return err
 		}
@@ -106,7 +106,7 @@ func (o *Operations) restoreTraffic(ctx context.Context, run *workflow.Run) {
 	if state, err := downtimeKey.Get(run); err != nil || state.Traffic.SeenAt.IsZero() {
 		return
 	}
-	err := o.tryKubernetes(ctx, run.Operation().ClusterID, func(queryCtx context.Context, k *kube.Cluster) error {
+	err := operation.QueryKubernetes(ctx, o.Runner, run.Operation().ClusterID, func(queryCtx context.Context, k *kube.Cluster) error {
 		nodes, err := k.Nodes(queryCtx)
 		for _, n := range nodes {
 			if n.ExcludedByOperation() == run.ID() && !n.Unschedulable {
@@ -118,18 +118,4 @@ func (o *Operations) restoreTraffic(ctx context.Context, run *workflow.Run) {
 	if err != nil {
 		run.Log(ctx, "the node returns to the load balancers once Kubernetes is reachable: %s", talos.ErrorText(err))
 	}
-}
-
-// tryKubernetes is like withKubernetes, but gives up quickly if the API is unreachable.
-func (o *Operations) tryKubernetes(
-	ctx context.Context, clusterID string, do func(context.Context, *kube.Cluster) error,
-) error {
-	return o.Prober.Query(ctx, func(ctx context.Context) error {
-		k, err := o.Kubernetes(ctx, clusterID)
-		if err != nil {
-			return err
-		}
-		defer k.Close()
-		return do(ctx, k)
-	})
 }

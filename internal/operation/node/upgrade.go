@@ -188,7 +188,7 @@ func (o *Operations) upgradeRetryPoint(
 			return "", nil, nil
 		}
 	}
-	return chooseTalosStep, workflow.Clear(downtimeKey, stuckPodsKey, upgradeKey, operation.InstallerKey), nil
+	return chooseTalosStep, clearDowntime(upgradeKey, operation.InstallerKey), nil
 }
 
 // cleanUpUpgrade uncordons the node, and warns if a new Talos is staged on it.

@@ -261,7 +261,7 @@ func (o *Operations) upgradeInOneCall(ctx context.Context, run *workflow.Run, re
 	case requested && (bootErr != nil || b.BootID != state.BootID || b.GoingDown): // restarting, or already back
 		return nil
 	case bootErr != nil:
-		return talosUnreachableError(req.Server, bootErr)
+		return o.waitOutTalosOutage(run, req.Server, bootErr)
 	}
 
 	if !requested {
@@ -269,6 +269,9 @@ func (o *Operations) upgradeInOneCall(ctx context.Context, run *workflow.Run, re
 			return err
 		}
 		if err := o.refetchInstaller(ctx, run, req, &u); err != nil {
+			return err
+		}
+		if err := o.checkWorkloads(ctx, run, req, stopOf(req)); err != nil {
 			return err
 		}
 		state.BootID, state.RequestedAt = b.BootID, o.Now()
@@ -299,7 +302,8 @@ func (o *Operations) upgradeInOneCall(ctx context.Context, run *workflow.Run, re
 // controllers/k8s/node_apply.go).
 func (o *Operations) cordonForTalosUpgrade(ctx context.Context, run *workflow.Run, req operation.Request) error {
 	state, err := downtimeKey.Get(run)
-	if err != nil || !state.RequestedAt.IsZero() || o.needsDrain(req) || req.Server.Assignment.Role != fleet.Worker || req.Cluster.BootstrappedAt.IsZero() {
+	isWorkerNode := req.Server.Assignment.Role == fleet.Worker && !req.Cluster.BootstrappedAt.IsZero()
+	if err != nil || !state.RequestedAt.IsZero() || needsDrain(req) || !isWorkerNode {
 		return err
 	}
 	if err := o.cordonForOperation(ctx, run, req); fleet.KindOf(err) != fleet.NotFound {

@@ -53,9 +53,10 @@ const (
 
 // Tokens of the simulated Cloud.
 var (
-	CloudToken        = hetzner.Token("test")
-	SecondCloudToken  = hetzner.Token("second token") // of the same project
-	OtherProjectToken = hetzner.Token("other project")
+	CloudToken         = hetzner.Token("test")
+	ReadOnlyCloudToken = hetzner.Token("read-only token")
+	SecondCloudToken   = hetzner.Token("second token") // of the same project
+	OtherProjectToken  = hetzner.Token("other project")
 )
 
 // Lab is a manager without web UI, API and CLI, on a simulated Hetzner. Tests use it in a testing/synctest bubble, where time
@@ -102,7 +103,8 @@ func newWithDatabase(t testing.TB, db storetest.Database, speed float64, rescue 
 		World: world.Options{Speed: speed, Seed: 1, WallClock: wallClock},
 		Robot: hetzner.RobotOptions{Logins: []hetzner.Login{{User: RobotUser, Password: RobotPassword}}, SoftwareReset: isOldBoard},
 		Cloud: hetzner.CloudOptions{Projects: []hetzner.Project{
-			{Token: CloudToken, ReadOnlyTokens: []string{SecondCloudToken}}, {Token: OtherProjectToken},
+			{Token: CloudToken, OtherTokens: []string{SecondCloudToken}, ReadOnlyTokens: []string{ReadOnlyCloudToken}},
+			{Token: OtherProjectToken},
 		}},
 		Rescue: rescue,
 	})

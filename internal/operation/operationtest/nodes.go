@@ -147,7 +147,8 @@ func (l *Lab) RunPod(t *testing.T, node, name string, labels map[string]string) 
 	isController := true
 	if _, err := clientset.Core.Pods("default").Create(t.Context(), &corev1.Pod{
 		ObjectMeta: metav1.ObjectMeta{
-			Name: name, Labels: labels, OwnerReferences: []metav1.OwnerReference{{APIVersion: "apps/v1", Kind: "StatefulSet", Name: name, UID: "1", Controller: &isController}},
+			Name: name, Labels: labels,
+			OwnerReferences: []metav1.OwnerReference{{APIVersion: "apps/v1", Kind: "Job", Name: name, UID: "1", Controller: &isController}},
 		},
 		Spec: corev1.PodSpec{NodeName: node, Containers: []corev1.Container{{Name: "c", Image: "nginx"}}, Tolerations: []corev1.Toleration{{Operator: corev1.TolerationOpExists}}},
 	}, metav1.CreateOptions{}); err != nil {

@@ -3,7 +3,11 @@ package probe
 import (
 	"cmp"
 	"context"
+	"errors"
 	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 )
@@ -67,6 +71,16 @@ func (t Timeouts) Query(ctx context.Context, f func(context.Context) error) erro
 	ctx, cancel := t.WithTimeout(ctx, Query)
 	defer cancel()
 	return f(ctx)
+}
+
+// RetryMissed runs a query once more if it has timed out. One late answer must not stop an operation, or prompt the user.
+func RetryMissed(ctx context.Context, query func() error) error {
+	err := query()
+	isMissed := errors.Is(err, context.DeadlineExceeded) || status.Code(err) == codes.DeadlineExceeded
+	if !isMissed || ctx.Err() != nil {
+		return err
+	}
+	return query()
 }
 
 // Write runs f within the limit Write.

@@ -19,6 +19,7 @@ import (
 
 const (
 	diskForecastInterval = 15 * time.Minute // it reads the history of every node
+	maxWaitingNamed      = 10
 	diskForecastDays     = 7
 	maxNodesAdvised      = 10 // a typo in a replica count must not prefill a huge order
 )
@@ -37,9 +38,11 @@ func (c capacityCheck) warnings(ctx context.Context) ([]fleet.CapacityWarning, e
 	pending, pendingErr := c.warnOfPods(ctx, fleet.PodsPending, "", c.pods.Pending)
 	node, left := c.pods.WorstFailure()
 	headroom, headroomErr := c.warnOfPods(ctx, fleet.NoHeadroom, node, left)
+	waiting := fleet.CapacityWarning{Kind: fleet.ObjectsWaiting, Count: len(c.pods.Waiting)}
+	waiting.Waiting = c.pods.Waiting[:min(waiting.Count, maxWaitingNamed)]
 
 	var all []fleet.CapacityWarning
-	for _, w := range []fleet.CapacityWarning{disk, pending, headroom} {
+	for _, w := range []fleet.CapacityWarning{disk, pending, waiting, headroom} {
 		w.Since = cmp.Or(c.last.Warning(w.Kind).Since, c.Now())
 		if w.Count > 0 {
 			all = append(all, w)

@@ -50,3 +50,14 @@ func (r *Reconciler) releaseStaleExclusions(ctx context.Context, k *kube.Cluster
 	}
 	return errors.Join(errs...)
 }
+
+// returnToService removes the out-of-service taint of the nodes that are back, however they were powered on.
+func returnToService(ctx context.Context, k *kube.Cluster, nodes []kube.Node) error {
+	var errs []error
+	for _, n := range nodes {
+		if n.IsOutOfService() && n.IsReporting {
+			errs = append(errs, k.ClearOutOfService(ctx, n.Name))
+		}
+	}
+	return errors.Join(errs...)
+}

@@ -100,7 +100,7 @@ func (r *Reconciler) updateNodes(ctx context.Context, clusterID string, why trig
 	errs := []error{
 		recordErr, r.markLateJoinersReady(ctx, c, byName), r.releaseStaleCordons(ctx, c, k, nodes), r.deleteRestoredNodes(ctx, c, k, nodes, servers),
 		r.recordVersions(ctx, c, servers, byName), health.ApproveServingRequests(ctx, r.Operations, k, c), r.Operations.KeepRoles(ctx, k, c.ID),
-		r.releaseStaleExclusions(ctx, k, nodes), r.Operations.SetProviderIDs(ctx, k, c.ID, nodes...),
+		r.releaseStaleExclusions(ctx, k, nodes), returnToService(ctx, k, nodes), r.Operations.SetProviderIDs(ctx, k, c.ID, nodes...),
 	}
 	rules, err := r.Store.Rules(ctx, c.ID)
 	if err != nil {

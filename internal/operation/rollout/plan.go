@@ -29,6 +29,7 @@ type Change struct {
 	UpToDate          bool
 	Summary           string // without what happens to its pods
 	GoesDown          bool   // the node is down for a while
+	DeletesData       bool   // of its pods
 	ChangesNetwork    bool   // so it can cut the node off
 	NewImage          string // identifies the image that the manager builds for it; "" if there is none
 	NeedsAnotherRound bool

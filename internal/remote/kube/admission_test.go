@@ -14,10 +14,10 @@ import (
 // webPod returns the pod named web from a node's drain list.
 func (l *lab) webPod(node string) kube.DrainPod {
 	l.Helper()
-	all, err := l.PodsToEvict(l.Context(), node, true)
+	all := l.tryDrain(node)
 	i := slices.IndexFunc(all, func(g kube.DrainPod) bool { return g.Name == "web" })
-	if err != nil || i < 0 {
-		l.Fatalf("the guests are %v, %v", all, err)
+	if i < 0 {
+		l.Fatalf("the guests are %v", all)
 	}
 	return all[i]
 }

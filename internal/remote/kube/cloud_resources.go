@@ -4,14 +4,15 @@ import (
 	"context"
 	"fmt"
 	"strings"
-)
 
-import corev1 "k8s.io/api/core/v1"
+	corev1 "k8s.io/api/core/v1"
+)
 
 // CloudResources identifies the Hetzner resources that a cluster's objects refer to.
 type CloudResources struct {
 	Services map[string]CloudService `json:"services,omitempty"` // by UID
 	Volumes  []string                `json:"volumes,omitempty"`  // IDs at Hetzner
+	Claims   map[string]string       `json:"claims,omitempty"`   // NAMESPACE/NAME by those IDs
 }
 
 // CloudService is a Service of type LoadBalancer.
@@ -24,7 +25,7 @@ type CloudService struct {
 
 // CloudResources reads all Services and PersistentVolumes.
 func (c *Cluster) CloudResources(ctx context.Context) (CloudResources, error) {
-	found := CloudResources{Services: map[string]CloudService{}}
+	found := CloudResources{Services: map[string]CloudService{}, Claims: map[string]string{}}
 	services, err := listAll[corev1.Service](ctx, c, "/api/v1/services")
 	if err != nil {
 		return found, err
@@ -43,8 +44,11 @@ func (c *Cluster) CloudResources(ctx context.Context) (CloudResources, error) {
 
 	volumes, err := listAll[corev1.PersistentVolume](ctx, c, "/api/v1/persistentvolumes")
 	for _, v := range volumes {
-		if csi := v.Spec.CSI; csi != nil && csi.Driver == "csi.hetzner.cloud" {
+		if csi := v.Spec.CSI; csi != nil && csi.Driver == hetznerCSIDriver {
 			found.Volumes = append(found.Volumes, csi.VolumeHandle)
+			if claim := v.Spec.ClaimRef; claim != nil {
+				found.Claims[csi.VolumeHandle] = claim.Namespace + "/" + claim.Name
+			}
 		}
 	}
 	return found, err

@@ -51,6 +51,19 @@ func (l *lab) addBudget(name, label string) {
 	}
 }
 
+// tryDrain returns the pods of a node, with the refusals of a dry run.
+func (l *lab) tryDrain(node string) []kube.DrainPod {
+	l.Helper()
+	impact, err := l.AssessNode(l.Context(), kube.Stop{Node: node})
+	if err == nil {
+		err = l.TryEvictions(l.Context(), impact)
+	}
+	if err != nil {
+		l.Fatal(err)
+	}
+	return impact.Pods
+}
+
 func TestBlockedEvictionsArePredicted(t *testing.T) {
 	onSimulatorAndReal(t, func(l *lab) {
 		l.startControllers()
@@ -60,7 +73,7 @@ func TestBlockedEvictionsArePredicted(t *testing.T) {
 		l.runPod("drain-1", "bare", "", nil, nil)
 		l.runPod("drain-1", "daemon", "DaemonSet", nil, nil)
 		l.runPod("drain-1", "homeless", "StatefulSet", nil, func(p *corev1.Pod) { p.Spec.NodeSelector = map[string]string{"drain": "1"} })
-		l.runPod("drain-1", "kept", "StatefulSet", map[string]string{"kept": "yes"}, nil)
+		l.runPod("drain-1", "kept", "Job", map[string]string{"kept": "yes"}, nil)
 		l.runPod("drain-1", "twice", "StatefulSet", map[string]string{"twice": "yes", "again": "yes"}, nil)
 		l.addBudget("kept", "kept")
 		l.addBudget("twice", "twice")
@@ -69,10 +82,7 @@ func TestBlockedEvictionsArePredicted(t *testing.T) {
 		var all map[string]kube.DrainPod
 		look := func() bool {
 			l.Helper()
-			guests, err := l.PodsToEvict(l.Context(), "drain-1", true)
-			if err != nil {
-				l.Fatal(err)
-			}
+			guests := l.tryDrain("drain-1")
 			all = map[string]kube.DrainPod{}
 			for _, g := range guests {
 				all[g.Name] = g

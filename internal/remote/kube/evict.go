@@ -7,30 +7,33 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 )
 
 // DrainProgress groups the pods that remain on a node that is being drained.
 type DrainProgress struct {
 	Terminating  []DrainPod // already evicted
 	LastReplicas []DrainPod // the only ready replica; evicted once another is ready
-	Stuck        []DrainPod // cannot leave now; see BlockReason
-	Skipped      []DrainPod // nothing would recreate them elsewhere
+	Stuck        []DrainPod // cannot leave or stop now; see BlockReason
+	Skipped      []DrainPod // stay until the node stops
 }
 
 // terminationSlack is how long a pod may outlast its grace period before it counts as stuck.
 const terminationSlack = time.Minute
 
-// EvictPods evicts every pod of a node that may leave now. Few pods have a disruption budget, so it also holds back a
-// controller's last ready replica until another is ready, unless evictLastReplica is set.
-func (c *Cluster) EvictPods(ctx context.Context, node string, now time.Time, evictLastReplica bool) (p DrainProgress, err error) {
-	pods, err := c.PodsToEvict(ctx, node, false)
-	if err != nil {
-		return p, err
-	}
+// UIDs returns the value of Stop.Drained for a drain that begins with this impact.
+func (i Impact) UIDs() []types.UID {
+	return append([]types.UID{}, lists.Map(i.Pods, func(p DrainPod) types.UID { return p.pod.UID })...)
+}
+
+// EvictPods evicts every pod of an assessment that may leave now. Few pods have a disruption budget, so it also holds back
+// a controller's last ready replica until another is ready, unless evictLastReplica is set.
+func (c *Cluster) EvictPods(ctx context.Context, impact Impact, now time.Time, evictLastReplica bool) (p DrainProgress, err error) {
 	replicas := readyReplicas{}
-	for _, pod := range pods {
+	for _, pod := range impact.Pods {
 		isLast := false
-		if !evictLastReplica && pod.hasNoBudget {
+		if moves := pod.SkipReason == "" && !pod.Terminating; moves && !evictLastReplica && len(pod.budgets) == 0 {
 			if isLast, err = c.isLastReadyReplica(ctx, pod, replicas); err != nil {
 				return p, err
 			}
@@ -38,7 +41,7 @@ func (c *Cluster) EvictPods(ctx context.Context, node string, now time.Time, evi
 
 		switch {
 		case pod.SkipReason != "":
-			p.Skipped = append(p.Skipped, pod)
+			p.add(pod, &p.Skipped)
 			continue
 		case isLast:
 			p.LastReplicas = append(p.LastReplicas, pod)
@@ -47,15 +50,42 @@ func (c *Cluster) EvictPods(ctx context.Context, node string, now time.Time, evi
 			if pod.BlockReason, err = c.Evict(ctx, pod); err != nil {
 				return p, err
 			}
+			if pod.BlockReason == "" {
+				delete(replicas[metav1.GetControllerOf(pod.pod).UID], pod.pod.UID)
+			}
 		case now.After(pod.Deadline.Add(terminationSlack)):
 			pod.BlockReason = "it is stuck terminating"
 		}
-		if pod.BlockReason != "" {
-			p.Stuck = append(p.Stuck, pod)
+		p.add(pod, &p.Terminating)
+	}
+
+	if impact.IsDead { // no kubelet will confirm that a pod has stopped
+		return DrainProgress{Skipped: impact.Pods}, nil
+	}
+	if len(p.Terminating)+len(p.LastReplicas)+len(p.Stuck) > 0 {
+		return p, nil
+	}
+	return c.evictPinnedPods(ctx, p.Skipped)
+}
+
+// add appends a pod to a list of p, or to Stuck if it is blocked.
+func (p *DrainProgress) add(pod DrainPod, list *[]DrainPod) {
+	if pod.BlockReason != "" {
+		list = &p.Stuck
+	}
+	*list = append(*list, pod)
+}
+
+func (c *Cluster) evictPinnedPods(ctx context.Context, staying []DrainPod) (p DrainProgress, err error) {
+	for _, pod := range staying {
+		if !pod.evictsLast {
+			p.Skipped = append(p.Skipped, pod)
 			continue
 		}
-		p.Terminating = append(p.Terminating, pod)
-		delete(replicas[pod.owner.UID], pod.uid)
+		if pod.BlockReason, err = c.Evict(ctx, pod); err != nil {
+			return p, err
+		}
+		p.add(pod, &p.Terminating)
 	}
 	return p, nil
 }
@@ -66,15 +96,16 @@ type readyReplicas map[types.UID]map[types.UID]bool
 
 // isLastReadyReplica reports whether the pod is the only ready one of several replicas.
 func (c *Cluster) isLastReadyReplica(ctx context.Context, pod DrainPod, cache readyReplicas) (bool, error) {
-	ready, known := cache[pod.owner.UID]
+	owner := metav1.GetControllerOf(pod.pod)
+	ready, known := cache[owner.UID]
 	if !known {
 		var err error
-		if ready, err = c.listReadyReplicas(ctx, pod.Namespace, pod.owner); err != nil {
+		if ready, err = c.listReadyReplicas(ctx, pod.Namespace, *owner); err != nil {
 			return false, err
 		}
-		cache[pod.owner.UID] = ready
+		cache[owner.UID] = ready
 	}
-	return len(ready) == 1 && ready[pod.uid], nil
+	return len(ready) == 1 && ready[pod.pod.UID], nil
 }
 
 // listReadyReplicas returns the ready pods of a ReplicaSet or StatefulSet with at least two replicas, and nil for other owners.

@@ -14,6 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
+	"github.com/talos-manager/talos-manager/internal/remote/kube"
 	"github.com/talos-manager/talos-manager/internal/remote/kube/answers"
 	"github.com/talos-manager/talos-manager/internal/remote/kube/kubetest"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
@@ -124,7 +125,11 @@ func (l *lab) checkServicesDuringRestarts(net *world.Network, interval time.Dura
 			l.Fatalf("%s is held: %v, %v", name, held, err)
 		}
 		l.waitFor("the pods of "+name+" have left", func() bool {
-			p, err := l.EvictPods(l.Context(), name, time.Now(), false)
+			impact, err := l.AssessNode(l.Context(), kube.Stop{Node: name, Fate: kube.Restarts})
+			if err != nil {
+				l.Fatal(err)
+			}
+			p, err := l.EvictPods(l.Context(), impact, time.Now(), false)
 			if err != nil {
 				l.Fatal(err)
 			}

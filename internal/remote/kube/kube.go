@@ -36,7 +36,12 @@ type Cluster struct {
 	certificates *certificates.CertificatesV1Client
 	policy       *policy.PolicyV1Client
 	storage      *storage.StorageV1Client
-	transport    *http.Transport
+	transport    transport
+}
+
+type transport interface {
+	http.RoundTripper
+	CloseIdleConnections()
 }
 
 // Open returns a client for the kubeconfig's current context, without connecting yet. A nil dial uses the default dialer.
@@ -98,11 +103,16 @@ func newCluster(config *rest.Config, dial Dial, timeout time.Duration, fallbacks
 		t.Proxy = http.ProxyFromEnvironment
 		t.DialContext = (&net.Dialer{Timeout: timeout, KeepAlive: 30 * time.Second}).DialContext
 	}
+	c := &Cluster{host: config.Host, timeout: timeout, transport: t}
+	endpoints := &apiEndpoints{t.DialContext, tlsConfig, fallbacks, timeout}
 	if len(fallbacks) > 0 {
-		t.DialTLSContext = (&apiEndpoints{t.DialContext, tlsConfig, fallbacks, timeout}).dialFirst
+		t.DialTLSContext = endpoints.dialFirst
+	}
+	if len(fallbacks) > 1 {
+		c.transport = newFailover(t, endpoints)
 	}
 
-	wrapped, err := rest.HTTPWrappersForConfig(config, t)
+	wrapped, err := rest.HTTPWrappersForConfig(config, c.transport)
 	if err != nil {
 		return nil, fleet.Errorf(fleet.Invalid, "kubeconfig of %s: %w", config.Host, err)
 	}
@@ -110,7 +120,6 @@ func newCluster(config *rest.Config, dial Dial, timeout time.Duration, fallbacks
 	// Link only the API groups that we use: the full clientset adds 10 MB to the program.
 	client := &http.Client{Transport: wrapped}
 	config.RateLimiter = flowcontrol.NewTokenBucketRateLimiter(config.QPS, config.Burst) // shared by all groups
-	c := &Cluster{host: config.Host, timeout: timeout, transport: t}
 	var errs [4]error
 	c.core, errs[0] = core.NewForConfigAndClient(config, client)
 	c.certificates, errs[1] = certificates.NewForConfigAndClient(config, client)
@@ -134,4 +143,14 @@ func (c *Cluster) Version(ctx context.Context) (string, error) {
 		return "", c.wrapError(ctx, err, "get the version")
 	}
 	return parseVersion(data)
+}
+
+// CheckReady returns nil if the API server can serve requests. Without etcd, it still reports its version.
+func (c *Cluster) CheckReady(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
+	defer cancel()
+	if _, err := c.core.RESTClient().Get().AbsPath(readyPath).MaxRetries(0).DoRaw(ctx); err != nil {
+		return c.wrapError(ctx, err, "check the readiness of the API server")
+	}
+	return nil
 }

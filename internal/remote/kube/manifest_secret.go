@@ -1,8 +1,12 @@
 package kube
 
 import (
+	"context"
 	"encoding/base64"
 	"maps"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 // copyStringData repeats a Secret's stringData in its data. Kubernetes tracks the owners of the two separately, so
@@ -33,4 +37,15 @@ func hideSecretValues(before, after map[string]any) {
 	for key := range oldData {
 		oldData[key] = "(old value)"
 	}
+}
+
+// SecretValue returns one value of a Secret, or "" if either is missing.
+func (c *Cluster) SecretValue(ctx context.Context, namespace, name, key string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
+	defer cancel()
+	secret, err := c.core.Secrets(namespace).Get(ctx, name, metav1.GetOptions{})
+	if err != nil {
+		return "", c.wrapUnlessNotFound(ctx, err, "read Secret "+namespace+"/"+name)
+	}
+	return strings.TrimSpace(string(secret.Data[key])), nil
 }

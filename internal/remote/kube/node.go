@@ -27,6 +27,7 @@ type Node struct {
 	UID                 string
 	Ready               bool
 	Reason              string // why it is not Ready: "KubeletNotReady: it is being registered"; "" when it is
+	IsReporting         bool   // its kubelet posts its status
 	Since               time.Time
 	ControlPlane        bool   // has the role label, which Talos adds up to 40 s after the node registers
 	Unschedulable       bool   // cordoned, by a person or a program
@@ -123,6 +124,7 @@ func convertNode(n *corev1.Node) Node {
 	if json.Unmarshal([]byte(n.Annotations[rulesAnnotation]), &out.fromRules) != nil {
 		out.fromRules = ruleRecord{} // no annotation, or a corrupt one: treat nothing as ours
 	}
+	out.IsReporting = readyStatus(n) != corev1.ConditionUnknown
 	_, out.ControlPlane = n.Labels[controlPlaneLabel]
 	for _, c := range n.Status.Conditions {
 		if c.Type != corev1.NodeReady {

@@ -18,23 +18,25 @@ import (
 const maxFailuresTried = 10
 
 // resources uses floats so that sums of absurd requests cannot overflow.
-type resources struct{ milliCPU, memory, disk, pods float64 }
+type resources struct{ milliCPU, memory, disk, pods, cloudVolumes float64 }
 
 func toResources(l corev1.ResourceList) resources {
 	return resources{
 		float64(l.Cpu().MilliValue()), float64(l.Memory().Value()),
-		float64(l.StorageEphemeral().Value()), float64(l.Pods().Value()),
+		float64(l.StorageEphemeral().Value()), float64(l.Pods().Value()), 0,
 	}
 }
 
 func (r resources) plus(o resources) resources {
-	return resources{r.milliCPU + o.milliCPU, r.memory + o.memory, r.disk + o.disk, r.pods + o.pods}
+	return resources{
+		r.milliCPU + o.milliCPU, r.memory + o.memory, r.disk + o.disk, r.pods + o.pods, r.cloudVolumes + o.cloudVolumes,
+	}
 }
 
 // share returns the largest fraction of any resource of limit that r takes.
 func (r resources) share(limit resources) float64 {
 	return max(r.milliCPU/max(limit.milliCPU, 1), r.memory/max(limit.memory, 1),
-		r.disk/max(limit.disk, 1), r.pods/max(limit.pods, 1))
+		r.disk/max(limit.disk, 1), r.pods/max(limit.pods, 1), r.cloudVolumes/maxCloudVolumes)
 }
 
 // Demand is what a pod needs from a node.
@@ -42,9 +44,7 @@ type Demand struct {
 	Namespace, Name string
 	Shortage        string // of a Pending pod, such as "Insufficient cpu"
 	requests        resources
-	selector        map[string]string
-	affinity        *corev1.Affinity
-	tolerations     []corev1.Toleration
+	constraints     constraints
 }
 
 // Size returns the pod's requests as text.
@@ -58,9 +58,7 @@ func (d Demand) CompareSize(o Demand) int {
 }
 
 func (d Demand) fits(n loadedNode) bool {
-	return n.requested.plus(d.requests).share(n.allocatable) <= 1 && canSchedule(&corev1.Pod{
-		Spec: corev1.PodSpec{NodeSelector: d.selector, Affinity: d.affinity, Tolerations: d.tolerations},
-	}, n.node, nil)
+	return n.requested.plus(d.requests).share(n.allocatable) <= 1 && d.constraints.allow(n.node)
 }
 
 // place adds the pod to the first node that fits it, and reports whether there is one.

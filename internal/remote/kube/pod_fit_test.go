@@ -19,7 +19,7 @@ func podRequesting(cpu string, changes ...func(*corev1.Pod)) *corev1.Pod {
 }
 
 func nodeWithCores(name string, cores float64, spec corev1.NodeSpec, pods ...*corev1.Pod) *loadedNode {
-	n := &loadedNode{node: &corev1.Node{Spec: spec}, allocatable: resources{cores * 1000, cores * (2 << 30), 0, 110}}
+	n := &loadedNode{node: &corev1.Node{Spec: spec}, allocatable: resources{cores * 1000, cores * (2 << 30), 0, 110, 0}}
 	n.node.Name, n.node.Labels = name, map[string]string{corev1.LabelHostname: name}
 	n.node.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}}
 	for _, p := range pods {

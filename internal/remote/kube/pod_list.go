@@ -23,7 +23,10 @@ const (
 // PodList is a summary of all pods. Its size depends on the nodes, and not on how many pods have terminated.
 type PodList struct {
 	Pending []Demand // the pods that have been waiting for resources
-	nodes   map[string]*loadedNode
+	Waiting []fleet.WaitingObject
+
+	nodes        map[string]*loadedNode
+	wantedClaims map[string]bool // of Pending pods
 }
 
 type loadedNode struct {
@@ -35,9 +38,9 @@ type loadedNode struct {
 	podCount               int
 }
 
-// ListPods reads all nodes and pods. Pods count as pending if they have been unschedulable since pendingBefore.
+// ListPods reads all nodes, pods, claims and Services. They count as pending if they have been so since pendingBefore.
 func (c *Cluster) ListPods(ctx context.Context, pendingBefore time.Time) (*PodList, error) {
-	l := &PodList{nodes: map[string]*loadedNode{}}
+	l := &PodList{nodes: map[string]*loadedNode{}, wantedClaims: map[string]bool{}}
 	err := eachPage(ctx, c.timeout, c.core.Nodes().List, func(page *corev1.NodeList) {
 		for _, n := range page.Items {
 			n.ManagedFields, n.Status.Images = nil, nil // most of its size
@@ -50,6 +53,7 @@ func (c *Cluster) ListPods(ctx context.Context, pendingBefore time.Time) (*PodLi
 	err = eachPage(ctx, c.timeout, c.core.Pods(metav1.NamespaceAll).List, func(page *corev1.PodList) {
 		for i := range page.Items {
 			p := &page.Items[i]
+			l.noteIfWaiting(p, pendingBefore)
 			if n := l.nodes[p.Spec.NodeName]; n != nil {
 				n.add(p)
 			} else if len(l.Pending) < maxPendingPods && awaitsResources(p, pendingBefore) {
@@ -59,6 +63,12 @@ func (c *Cluster) ListPods(ctx context.Context, pendingBefore time.Time) (*PodLi
 	})
 	if err != nil {
 		return nil, c.wrapError(ctx, err, "list the pods")
+	}
+	if err := c.addWaitingClaims(ctx, l, pendingBefore); err != nil {
+		return nil, c.wrapError(ctx, err, "list claims")
+	}
+	if err := c.addWaitingServices(ctx, l, pendingBefore); err != nil {
+		return nil, c.wrapError(ctx, err, "list Services")
 	}
 	return l, nil
 }
@@ -106,11 +116,15 @@ func (n *loadedNode) add(p *corev1.Pod) {
 }
 
 func demandOf(p *corev1.Pod) Demand {
-	// Like the scheduler, this covers init containers, sidecars, overhead, pod-level requests and unfinished resizes.
+	shortage := lackOfResources.FindString(findPodCondition(p, corev1.PodScheduled).Message)
+	return Demand{p.Namespace, p.Name, shortage, podRequests(p), constraintsOf(p, nil)}
+}
+
+// podRequests, like the scheduler, covers init containers, sidecars, overhead, pod-level requests and unfinished resizes.
+func podRequests(p *corev1.Pod) resources {
 	requests := toResources(resource.PodRequests(p, resource.PodResourcesOptions{UseStatusResources: true}))
 	requests.pods = 1
-	shortage := lackOfResources.FindString(findPodCondition(p, corev1.PodScheduled).Message)
-	return Demand{p.Namespace, p.Name, shortage, requests, p.Spec.NodeSelector, p.Spec.Affinity, p.Spec.Tolerations}
+	return requests
 }
 
 var lackOfResources = regexp.MustCompile(`Insufficient (cpu|memory|ephemeral-storage)|Too many pods`)

@@ -26,6 +26,12 @@ type Budget interface {
 	MarkExhausted(ctx context.Context, group string, until time.Time) error
 }
 
+// RemainingSetter is a Budget that takes the provider's count for its own. Other clients may share the limit.
+type RemainingSetter interface {
+	// SetRemaining sets the calls that are left in a refilling group.
+	SetRemaining(ctx context.Context, group string, limit Limit, remaining int) error
+}
+
 // TakeOne takes one call from the budget, or returns a *BudgetError with the time of the next one.
 func TakeOne(ctx context.Context, b Budget, group string, limit Limit) error {
 	next, err := b.Take(ctx, group, limit)
@@ -101,6 +107,15 @@ func (b *MemoryBudget) MarkExhausted(_ context.Context, group string, until time
 	if usage := b.group(group); until.After(usage.blockedUntil) {
 		usage.blockedUntil = until
 	}
+	return nil
+}
+
+// SetRemaining implements RemainingSetter.
+func (b *MemoryBudget) SetRemaining(_ context.Context, group string, limit Limit, remaining int) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	usage := b.group(group)
+	usage.since, usage.used = time.Now(), float64(limit.Calls-remaining)
 	return nil
 }
 

@@ -18,6 +18,8 @@ type NetworkDriver interface {
 	// AddTarget returns nil if the balancer has the target already. With private, it reaches a Cloud server at its private address.
 	AddTarget(ctx context.Context, balancerID string, t fleet.TargetAddress, private bool) error
 	RemoveTarget(ctx context.Context, balancerID string, t fleet.TargetAddress) error
+	// UpdateAPICheck gives a service the health check of a new API load balancer.
+	UpdateAPICheck(ctx context.Context, balancerID string, listenPort int) error
 }
 
 // AsNetworkDriver returns an error if d is no NetworkDriver.
@@ -58,12 +60,15 @@ type LoadBalancer struct {
 type BalancerService struct {
 	ListenPort, TargetPort int
 	PlainTCP               bool // it passes connections on unchanged: no HTTP, no PROXY protocol
+	// HasOldCheck is set if its health check is the one that release 0.4.0 created, which passes without etcd.
+	HasOldCheck bool
 }
 
 // Target is a target of a load balancer.
 type Target struct {
 	fleet.TargetAddress
 	Health map[int]fleet.TargetHealth // by listen port
+	Reason map[int]string             // why it is unhealthy, by listen port
 }
 
 // KubernetesPort is the port on which the API server of a control plane listens.

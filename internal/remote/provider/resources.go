@@ -74,3 +74,9 @@ func (r Resource) Fills(o fleet.ResourceOrder) bool {
 	isSame := r.ID == o.ProviderID || o.ProviderID == "" && r.Name == o.Name
 	return isSame && string(r.Kind) == o.Kind && r.Labels[ClusterLabel] == o.ClusterID
 }
+
+// WriteChecker is a driver whose credentials may be limited to reading.
+type WriteChecker interface {
+	// CheckWritable returns a fleet.Forbidden error if they are. It changes nothing.
+	CheckWritable(ctx context.Context) error
+}

@@ -2,6 +2,7 @@ package talos
 
 import (
 	"context"
+	"strings"
 
 	"github.com/cosi-project/runtime/pkg/safe"
 	"github.com/cosi-project/runtime/pkg/state"
@@ -15,6 +16,12 @@ type StaticPod struct {
 	Image  string // running or pending: registry.k8s.io/kube-apiserver:v1.36.3
 	Ready  bool
 	Reason string // why it does not run: "ImagePullBackOff: …"
+}
+
+// IsFailing reports whether the pod keeps crashing, or lacks its image.
+func (p StaticPod) IsFailing() bool {
+	reason, _, _ := strings.Cut(p.Reason, ":")
+	return reason != "" && reason != "ContainerCreating" && reason != "PodInitializing"
 }
 
 func (n *Node) StaticPods(ctx context.Context) (all []StaticPod, err error) {

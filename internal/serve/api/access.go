@@ -15,6 +15,8 @@ import (
 func (a *api) accessRoutes(h huma.API) {
 	addRoute(a, h, "list-access", "GET /clusters/{ref}/access", "List the talosconfigs and kubeconfigs issued for a cluster", a.listAccess)
 	addRoute(a, h, "give-access", "POST /clusters/{ref}/access", "Issue a talosconfig or kubeconfig with the given roles", a.issueAccess)
+	addRoute(a, h, "dismiss-access", "POST /clusters/{ref}/access/{id}/dismiss",
+		"End the expiry warning of a talosconfig or kubeconfig", a.dismissAccess)
 	addRoute(a, h, "issue-certificate", "POST /clusters/{ref}/certificates", "Issue a 30-minute certificate with the caller's permissions in a cluster", a.issueCertificate)
 	addRoute(a, h, "list-remaining-access", "GET /remaining-access", "List outstanding credentials that outlive a user or token", a.listRemainingAccess)
 }
@@ -25,9 +27,28 @@ func (a *api) listAccess(ctx context.Context, in *ByRef) (*body[client.List[clie
 		return nil, err
 	}
 	all, err := a.store.Grants(ctx, c.ID)
-	return respond(toList(all, func(g fleet.Grant) client.Access {
-		return client.Access{Opens: string(g.API), For: g.Holder, By: g.IssuedBy, As: g.Roles, At: g.At, Until: g.ExpiresAt, Certificate: g.Certificate}
-	}), err)
+	return respond(toList(all, toAccess), err)
+}
+
+func toAccess(g fleet.Grant) client.Access {
+	return client.Access{
+		ID: g.ID, Opens: string(g.API), For: g.Holder, By: g.IssuedBy, As: g.Roles, At: g.At, Until: g.ExpiresAt,
+		Certificate: g.Certificate, Dismissed: g.IsDismissed,
+	}
+}
+
+type accessInput struct {
+	ByRef
+	ID string `path:"id" doc:"ID of the issued file"`
+}
+
+func (a *api) dismissAccess(ctx context.Context, in *accessInput) (*body[client.Access], error) {
+	c, err := a.store.Cluster(ctx, in.Ref)
+	if err != nil {
+		return nil, err
+	}
+	g, err := manage.DismissGrant(ctx, a.store, access.Actor(ctx), c, in.ID)
+	return respond(toAccess(g), err)
 }
 
 func (a *api) issueAccess(ctx context.Context, in *struct {

@@ -75,10 +75,15 @@ func (a *api) rotateCredentials(ctx context.Context, in *struct {
 		return nil, err
 	}
 	in.Body.User = cmp.Or(in.Body.User, v.User)
+	old := v
 	if v, err = a.Manager.RotateCredentials(ctx, access.Actor(ctx), v.ID, in.Body); err != nil {
 		return nil, err
 	}
-	return respond(a.toAccount(ctx, v))
+	out, err := a.toAccount(ctx, v)
+	if out.SameCredentials = v.HasSecretOf(old); err == nil {
+		out.OldTokenHolders, err = manage.OldTokenHolders(ctx, a.store, v)
+	}
+	return respond(out, err)
 }
 
 func (a *api) listBudgets(ctx context.Context, in *ByRef) (*body[client.List[client.Budget]], error) {

@@ -134,6 +134,10 @@ func (a *api) issueKubeconfig(ctx context.Context, in *ByRef) (*rawResponse, err
 }
 
 func (a *api) toClusters(ctx context.Context, all ...fleet.Cluster) ([]client.Cluster, error) {
+	podLists, err := a.store.PodLists(ctx)
+	if err != nil {
+		return nil, err
+	}
 	n, err := a.loadNames(ctx)
 	if err != nil {
 		return nil, err
@@ -161,6 +165,7 @@ func (a *api) toClusters(ctx context.Context, all ...fleet.Cluster) ([]client.Cl
 			WantedTalosVersion: c.WantedTalos, WantedKubernetesVersion: c.WantedKubernetes, KubernetesProgress: c.KubernetesProgress(servers),
 			Config: n.optionalRef(c.ConfigID), Schematic: n.optionalRef(c.SchematicID), VSwitch: n.optionalRef(c.VSwitchID), Condition: toCondition(cond.Condition), Vitals: toVitals(c.Health),
 			Servers:   client.ServerCounts{ControlPlanes: cond.ControlPlanes, ReadyControlPlanes: cond.ReadyControlPlanes, Workers: cond.Workers, ReadyWorkers: cond.ReadyWorkers},
+			HasCauses: status.HasCauses(c) || slices.ContainsFunc(podLists[c.ID].Warnings, fleet.CapacityWarning.RaisesAlert),
 			CreatedAt: c.CreatedAt, BootstrapServer: n.optionalRef(c.BootstrapServerID), BootstrappedAt: c.BootstrappedAt,
 			BalancerState: c.BalancerSummary(), BalancerEndpoint: c.Cloud.Balancer.Endpoint,
 			FormerAuthorities: fleet.CertificateFingerprints([]byte(c.FormerCAs)),

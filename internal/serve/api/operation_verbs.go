@@ -36,16 +36,16 @@ func (a *api) verbRoutes(h huma.API) {
 			o, err := a.Operations.Start(ctx, access.Actor(ctx), v.Kind, in.Ref, in.optionsJSON())
 			return a.operationResponse(ctx, o, err)
 		}
-		startRollout := func(ctx context.Context, in *rolloutInput) (*body[client.Operation], error) {
+		startPreviewed := func(ctx context.Context, in *previewedInput) (*body[client.Operation], error) {
 			plain := &verbInput{in.ByRef, in.Body}
 			if !in.Previewed {
 				return start(ctx, plain)
 			}
-			o, err := a.Operations.StartPreviewed(ctx, access.Actor(ctx), v.Kind, in.Ref, plain.optionsJSON(), in.Unreachable)
+			o, err := a.Operations.StartPreviewed(ctx, access.Actor(ctx), v.Kind, in.Ref, plain.optionsJSON(), in.Unreachable, in.Losses...)
 			return a.operationResponse(ctx, o, err)
 		}
-		if v.IsRollout() {
-			addRoute(a, h, name, path, title, startRollout, statusAccepted, describe, withAction(v.Action()))
+		if v.ConfirmsPreview() {
+			addRoute(a, h, name, path, title, startPreviewed, statusAccepted, describe, withAction(v.Action()))
 		} else {
 			addRoute(a, h, name, path, title, start, statusAccepted, describe, withAction(v.Action()))
 		}
@@ -61,10 +61,11 @@ type verbInput struct {
 	Body *map[string]any
 }
 
-type rolloutInput struct {
+type previewedInput struct {
 	ByRef
 	Previewed   bool     `query:"previewed" doc:"the user confirmed a preview: prompt before skipping any node that it did not list"`
 	Unreachable []string `query:"unreachable,explode" doc:"the unreachable nodes of that preview"`
+	Losses      []string `query:"losses,explode" doc:"the losses of that preview: prompt before any other"`
 	Body        *map[string]any
 }
 
@@ -87,7 +88,7 @@ func (a *api) previewOperation(ctx context.Context, v verb.Verb, in *verbInput) 
 func toOperationPreview(result operation.DryRunResult) client.OperationPreview {
 	out := client.OperationPreview{
 		Kind: result.Kind, Name: result.Name, Does: result.Does, Takes: result.Loses, Guards: result.Guards, Question: result.Question.Text, Answer: result.Question.ExampleAnswer(),
-		Approval: result.Approval, Unreachable: result.Plan.Unreachable, Texts: result.Texts,
+		Approval: result.Approval, Unreachable: result.Plan.Unreachable, Texts: result.Texts, Losses: result.Losses,
 	}
 	if result.Question.Text == "" {
 		out.Finds = result.Question.Title

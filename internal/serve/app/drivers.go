@@ -117,6 +117,12 @@ func (b storeBudget) Take(ctx context.Context, group string, l provider.Limit) (
 	return b.store.TakeCall(ctx, b.account, group, l.Calls, l.Window, l.Refill, time.Now())
 }
 
+// SetRemaining implements provider.RemainingSetter.
+func (b storeBudget) SetRemaining(ctx context.Context, group string, l provider.Limit, remaining int) error {
+	used := time.Duration(l.Calls - remaining)
+	return b.store.SetCallsRestoredAt(ctx, b.account, group, time.Now().Add(used*l.Window/time.Duration(l.Calls)))
+}
+
 // MarkExhausted implements provider.Budget.
 func (b storeBudget) MarkExhausted(ctx context.Context, group string, until time.Time) error {
 	return b.store.MarkCallsExhausted(ctx, b.account, group, until)

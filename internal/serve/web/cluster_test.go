@@ -379,7 +379,7 @@ func TestCredentialsAreRotatedByAForm(t *testing.T) {
 		t.Error("the password is written into the page")
 	}
 	p = l.submit(t, p, at, url.Values{"password": {robotPassword}}, http.StatusOK)
-	p.assertText(t, "robot uses the new credentials")
+	p.assertText(t, "robot already has these credentials")
 }
 
 // Removing a dead etcd member requires its name, and a quorum of the other members.

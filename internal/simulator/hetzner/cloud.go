@@ -26,6 +26,7 @@ import (
 type Project struct {
 	Token          string // read and write; the hcloud CLI needs 64 characters (see func Token)
 	ReadOnlyTokens []string
+	OtherTokens    []string // read and write
 }
 
 // Token derives a 64-character token from a name.
@@ -111,7 +112,7 @@ func NewCloud(w *world.World, o CloudOptions) *Cloud {
 			Project: p, counts: map[string]CallCount{},
 			servers: map[*world.Machine]*cloudServer{}, resources: map[string][]resource{},
 		}
-		for _, t := range append([]string{p.Token}, p.ReadOnlyTokens...) {
+		for _, t := range slices.Concat([]string{p.Token}, p.ReadOnlyTokens, p.OtherTokens) {
 			cl.projects[t] = state
 		}
 	}
@@ -207,7 +208,7 @@ func (cl *Cloud) handle(header http.Header, req *http.Request, body []byte, faul
 	}
 
 	call := &cloudCall{project: p, now: now, args: args, query: req.URL.Query(), body: body, caller: req.UserAgent()}
-	if fault.Status != 0 && fault.Applied && token == p.Token {
+	if fault.Status != 0 && fault.Applied && !slices.Contains(p.ReadOnlyTokens, token) {
 		route.handle(call)
 	}
 	switch {
@@ -215,7 +216,7 @@ func (cl *Cloud) handle(header http.Header, req *http.Request, body []byte, faul
 		return response{status: fault.Status, html: "<html><body>" + http.StatusText(fault.Status) + "</body></html>"}
 	case fault.Status != 0:
 		return cloudError(fault.Status, fault.Code, fault.Message)
-	case token != p.Token && req.Method != http.MethodGet:
+	case slices.Contains(p.ReadOnlyTokens, token) && req.Method != http.MethodGet:
 		return cloudError(http.StatusUnauthorized, "token_readonly", "the token is only allowed to read")
 	}
 	return route.handle(call)

@@ -15,7 +15,7 @@ func (b *loadBalancer) serviceAt(port int) int {
 	return slices.IndexFunc(b.services, func(s schema.LoadBalancerService) bool { return s.ListenPort == port })
 }
 
-// addService checks the health of targets at the destination port, whatever the request says.
+// addService stores the requested health check, but targets are checked only by a connection to the destination port.
 func (b *loadBalancer) addService(in serviceRequest) (func(), response) {
 	switch {
 	case in.Protocol != "tcp" || in.ListenPort == nil || in.DestinationPort == nil:
@@ -46,8 +46,19 @@ func (b *loadBalancer) updateService(in serviceRequest) (func(), response) {
 func changedService(s schema.LoadBalancerService, in serviceRequest) schema.LoadBalancerService {
 	s.DestinationPort = *cmp.Or(in.DestinationPort, &s.DestinationPort)
 	s.Proxyprotocol = *cmp.Or(in.Proxyprotocol, &s.Proxyprotocol)
-	s.HealthCheck = &schema.LoadBalancerServiceHealthCheck{
-		Protocol: "tcp", Port: s.DestinationPort, Interval: int(healthInterval.Seconds()), Timeout: 10, Retries: 3,
+	check := *cmp.Or(s.HealthCheck, &schema.LoadBalancerServiceHealthCheck{
+		Protocol: "tcp", Interval: int(healthInterval.Seconds()), Timeout: 10, Retries: 3,
+	})
+	if check.Port, s.HealthCheck = s.DestinationPort, &check; in.HealthCheck == nil {
+		return s
+	}
+	want := in.HealthCheck
+	check.Protocol, check.Interval = cmp.Or(want.Protocol, check.Protocol), *cmp.Or(want.Interval, &check.Interval)
+	check.Timeout, check.Retries = *cmp.Or(want.Timeout, &check.Timeout), *cmp.Or(want.Retries, &check.Retries)
+	if h := want.HTTP; h != nil {
+		check.HTTP = &schema.LoadBalancerServiceHealthCheckHTTP{
+			Path: *cmp.Or(h.Path, new("/")), TLS: *cmp.Or(h.TLS, new(false)), StatusCodes: *cmp.Or(h.StatusCodes, &[]string{"2??", "3??"}),
+		}
 	}
 	return s
 }

@@ -175,7 +175,11 @@ func (b *loadBalancer) viewTarget(t *balancerTarget) schema.LoadBalancerTarget {
 	v.HealthStatus = []schema.LoadBalancerTargetHealthStatus{}
 	for _, s := range b.services {
 		status, _ := b.check(t, s)
-		v.HealthStatus = append(v.HealthStatus, schema.LoadBalancerTargetHealthStatus{ListenPort: s.ListenPort, Status: status})
+		health := schema.LoadBalancerTargetHealthStatus{ListenPort: s.ListenPort, Status: status}
+		if status == "unhealthy" {
+			health.Detail = new("layer4_no_connection")
+		}
+		v.HealthStatus = append(v.HealthStatus, health)
 	}
 	return v
 }

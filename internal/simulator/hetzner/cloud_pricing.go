@@ -11,7 +11,7 @@ import (
 const (
 	ipv4Cents       = 50
 	floatingIPCents = 300
-	balancerCents   = 749
+	balancerCents   = 699 // without its address
 	volumeGBCents   = 5.72
 	snapshotGBCents = 1.43
 )

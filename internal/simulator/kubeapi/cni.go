@@ -13,9 +13,6 @@ const noNetworkMessage = "container runtime network not ready: NetworkReady=fals
 
 // hasPodNetwork reports whether a CNI runs on the node. Flannel's start is part of the kubelet's start time.
 func (kl *kubelet) hasPodNetwork() bool {
-	if kl.conf.IsIsolated != nil && kl.conf.IsIsolated() {
-		return false
-	}
 	return kl.runsFlannel() || slices.ContainsFunc(kl.podsOnNode(kl.conf.Node), func(p *corev1.Pod) bool {
 		return p.Status.Phase == corev1.PodRunning && writesCNIConfig(p.Spec)
 	})

@@ -211,6 +211,9 @@ func (c *cluster) evictTainted() {
 				if p.DeletionTimestamp == nil && !isMirrorPod(p) && !c.stillTolerates(p, &n.Spec.Taints[i]) {
 					c.deleteGracefully(pods, p, nil)
 				}
+				if p.DeletionTimestamp != nil && n.Spec.Taints[i].Key == corev1.TaintNodeOutOfService && !isNodeReady(n) {
+					c.remove(pods, p.Namespace, p.Name) // as the pod garbage collector does, without the kubelet
+				}
 			}
 		}
 	}

@@ -1,6 +1,9 @@
 package kubeapi
 
 import (
+	"maps"
+	"slices"
+
 	corev1 "k8s.io/api/core/v1"
 	storagev1 "k8s.io/api/storage/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -23,14 +26,18 @@ func (c *cluster) syncVolumeAttachments(ticked bool) {
 		}
 	}
 
-	for name, a := range used {
-		if c.getStored(attachments, "", name) == nil {
-			c.create(attachments, a)
-		}
-	}
+	isAttached := map[string]bool{}
 	for _, a := range listTyped[*storagev1.VolumeAttachment](c, attachments, "") {
 		if used[a.Name] == nil && ticked {
 			c.remove(attachments, "", a.Name)
+		} else if volume := a.Spec.Source.PersistentVolumeName; volume != nil {
+			isAttached[*volume] = true
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(used)) {
+		if volume := *used[name].Spec.Source.PersistentVolumeName; !isAttached[volume] { // it has one node at a time
+			isAttached[volume] = true
+			c.create(attachments, used[name])
 		}
 	}
 }

@@ -35,19 +35,3 @@ func (n *node) isWiredTo(source netip.Addr, other *node, target netip.Addr) bool
 	}
 	return remote.VSwitchSubnet.Contains(source) && slices.ContainsFunc(n.net.Load().effective().sideLinks, isCoupled)
 }
-
-// isOutsideCloudNetwork reports whether all running control planes have their node IP in a Cloud network that n cannot
-// reach. The kubernetes Service leads to those addresses, so the node's pods would not work.
-func (n *node) isOutsideCloudNetwork() (outside bool) {
-	for _, o := range n.env.Clusters.runningNodes(n) {
-		ips := o.net.Load().nodeIPs
-		if !o.isControlPlane() || len(ips) == 0 {
-			continue
-		}
-		if _, isPrivate := o.cloudNIC(ips[0]); !isPrivate || n.canReachAt(o, ips[:1], world.TCP, 6443) {
-			return false
-		}
-		outside = true
-	}
-	return outside
-}

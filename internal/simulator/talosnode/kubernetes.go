@@ -183,7 +183,6 @@ func (k *kubeRuntime) prepareKubeletStart(key string) world.Kubelet {
 		},
 		APIServerNode: k.apiServerNodeName,
 		IsUp:          func() bool { return n.ctx.Err() == nil },
-		IsIsolated:    n.isOutsideCloudNetwork,
 		FlannelAddress: func() netip.Addr {
 			args, _ := flannelArgs(n.env.Clusters.runningNodes(n))
 			return n.net.Load().flannelAddress(args)

@@ -114,6 +114,9 @@ func (n *node) deliversBare(other *node, f world.Flow) bool {
 	remote := other.net.Load().effective()
 	source, ok := n.net.Load().effective().sourceFor(remote, f.To.Addr())
 	f.From = netip.AddrPortFrom(source, f.From.Port())
+	if f.To.Addr().IsPrivate() && (n.machine.CurrentFaults().PrivateLinkDown || other.machine.CurrentFaults().PrivateLinkDown) {
+		return false
+	}
 	ok = ok && n.isWiredTo(source, other, f.To.Addr()) && other.isWiredTo(f.To.Addr(), n, source)
 	return ok && n.machine.Passes(f, false) && other.machine.Passes(f, true) &&
 		(f.Established || remote.firewall.allows(f.Protocol, source, f.To.Port()))

@@ -37,6 +37,9 @@ func (k *kubeRuntime) argumentError(program string) error {
 			args = append(args, "--"+name+"="+value)
 		}
 	}
+	if fatal := k.node.machine.CurrentFaults().FatalArgument; slices.Contains(args, fatal) {
+		return fmt.Errorf("cannot run with %s", fatal)
+	}
 	if len(args)+len(gates) == 0 {
 		return nil
 	}

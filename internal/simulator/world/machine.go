@@ -68,6 +68,7 @@ type Faults struct {
 	KubeletDies            bool          // the kubelet does not start after a config change
 	KubeletIgnoresUpgrade  bool          // the kubelet keeps running its old version after a version change
 	PodPullFails           string        // name of a static pod (kube-scheduler) whose new image cannot be pulled
+	FatalArgument          string        // a valid argument, such as "--v=9", with which a Kubernetes program exits
 	StaleKubeBinaries      bool          // images of a new Kubernetes version contain the old binaries
 	APIServerStartTime     time.Duration // e.g. 80 s on a busy machine, long after its node is Ready
 	EtcdStartTime          time.Duration // e.g. for pulling the image
@@ -83,6 +84,7 @@ type Faults struct {
 	ResetFails             int           // number of Talos resets that fail before wiping anything
 	SnapshotTruncated      int           // number of etcd snapshots that end midway without an error
 	InstallerExitCode      int           // installers do nothing and exit with this code; 0: they work
+	PrivateLinkDown        bool          // no packet passes through the Cloud network or the vSwitch, which the APIs report as ready
 	SecureBoot             bool          // the firmware no longer starts an unsigned Talos installation
 	OwnExtensionsBreakBoot bool          // a system with an own extension reboots without end, before Talos could revert it
 	CrashingService        string        // service of an extension (ext-hello) that exits right after each start

@@ -74,13 +74,19 @@ func (m *Machine) DialPrivate(ctx context.Context, from netip.Addr, to netip.Add
 	})
 }
 
+// SetPrivateLinkDown sets Faults.PrivateLinkDown, which also stalls open connections.
+func (m *Machine) SetPrivateLinkDown(isDown bool) {
+	m.SetFaults(func(f *Faults) { f.PrivateLinkDown = isDown })
+	m.World.Net.RulesChanged(m)
+}
+
 // passesPrivate asks the running system. One without a Filter has no private address.
 func (m *Machine) passesPrivate(f Flow) bool {
 	n := m.World.Net
 	n.mu.Lock()
 	filter := n.filters[m.firstAddress()]
 	n.mu.Unlock()
-	return filter != nil && filter(f)
+	return filter != nil && filter(f) && !m.CurrentFaults().PrivateLinkDown
 }
 
 // listenerFor returns the public address whose listener also serves a private one. Private addresses are not unique in the world.

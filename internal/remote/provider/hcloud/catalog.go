@@ -60,6 +60,34 @@ func (d *Driver) Catalog(ctx context.Context) (provider.Catalog, error) {
 	return catalog, nil
 }
 
+// announcedEnds returns fleet.PriceList.Ends.
+func (d *Driver) announcedEnds(ctx context.Context) (map[string]map[string]time.Time, error) {
+	ends := map[string]map[string]time.Time{}
+	add := func(name, location string, product hcloud.DeprecatableResource) {
+		if !product.IsDeprecated() {
+			return
+		}
+		if ends[name] == nil {
+			ends[name] = map[string]time.Time{}
+		}
+		ends[name][location] = product.UnavailableAfter()
+	}
+	types, err := d.api.ServerType.All(ctx)
+	if err != nil {
+		return nil, d.wrapError(ctx, err, "list the server types")
+	}
+	for _, t := range types {
+		for _, l := range t.Locations {
+			add(t.Name, nameOfLocation(l.Location), l.DeprecatableResource)
+		}
+	}
+	balancers, err := d.api.LoadBalancerType.All(ctx)
+	for _, t := range balancers {
+		add(t.Name, "", t.DeprecatableResource)
+	}
+	return ends, d.wrapError(ctx, err, "list the load balancer types")
+}
+
 // offerOf returns the offer of a type in a location, and whether it is sold there.
 func offerOf(t *hcloud.ServerType, l *hcloud.Location, prices hcloud.Pricing) (provider.Offer, bool) {
 	i := slices.IndexFunc(t.Locations, func(in hcloud.ServerTypeLocation) bool { return in.Location != nil && in.Location.Name == l.Name })
@@ -70,7 +98,7 @@ func offerOf(t *hcloud.ServerType, l *hcloud.Location, prices hcloud.Pricing) (p
 		return provider.Offer{}, false
 	}
 
-	server, address := monthlyOfType(t, l, prices), monthlyOfIPv4(l, prices)
+	server, address := monthlyOfType(t, l, prices), monthlyOfIPv4(l.Name, prices)
 	offer := provider.Offer{Location: l.Name, Zone: string(l.NetworkZone), Monthly: server.Add(address), SoldOut: !t.Locations[i].Available}
 	return offer, server.Net != "" && address.Net != "" && prices.Currency != ""
 }
@@ -86,10 +114,10 @@ func monthlyOfType(t *hcloud.ServerType, l *hcloud.Location, prices hcloud.Prici
 	return fleet.Price{}
 }
 
-func monthlyOfIPv4(l *hcloud.Location, prices hcloud.Pricing) fleet.Price {
+func monthlyOfIPv4(location string, prices hcloud.Pricing) fleet.Price {
 	for _, ofType := range prices.PrimaryIPs {
 		for _, p := range ofType.Pricings {
-			if ofType.Type == string(hcloud.PrimaryIPTypeIPv4) && p.Location == l.Name {
+			if ofType.Type == string(hcloud.PrimaryIPTypeIPv4) && p.Location == location {
 				return fleet.Price{Net: p.Monthly.Net, Gross: p.Monthly.Gross, Currency: prices.Currency}
 			}
 		}
@@ -97,11 +125,13 @@ func monthlyOfIPv4(l *hcloud.Location, prices hcloud.Pricing) fleet.Price {
 	return fleet.Price{}
 }
 
+// monthlyOfBalancer includes its IPv4 address, which is billed as a Primary IP.
 func monthlyOfBalancer(typeName, location string, prices hcloud.Pricing) fleet.Price {
 	for _, ofType := range prices.LoadBalancerTypes {
 		for _, p := range ofType.Pricings {
 			if ofType.LoadBalancerType.Name == typeName && nameOfLocation(p.Location) == location {
-				return fleet.Price{Net: p.Monthly.Net, Gross: p.Monthly.Gross, Currency: prices.Currency}
+				price := fleet.Price{Net: p.Monthly.Net, Gross: p.Monthly.Gross, Currency: prices.Currency}
+				return price.Add(monthlyOfIPv4(location, prices))
 			}
 		}
 	}

@@ -70,6 +70,16 @@ func (d *Driver) Check(ctx context.Context) error {
 	return d.wrapError(ctx, err, "check the token")
 }
 
+// CheckWritable implements provider.WriteChecker. The API does not describe a token, so this sends an empty update to a
+// server that cannot exist.
+func (d *Driver) CheckWritable(ctx context.Context) error {
+	_, _, err := d.api.Server.Update(ctx, &hcloud.Server{ID: 0}, hcloud.ServerUpdateOpts{})
+	if hcloud.IsError(err, hcloud.ErrorCodeNotFound, hcloud.ErrorCodeInvalidInput) {
+		return nil
+	}
+	return d.wrapError(ctx, err, "check the token")
+}
+
 // convertServer converts the API's server. Its IPv4 address, location and other fields may be absent.
 func convertServer(s *hcloud.Server) provider.Server {
 	p := provider.Server{

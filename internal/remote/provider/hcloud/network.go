@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/netip"
 	"strconv"
+	"strings"
 
 	"github.com/hetznercloud/hcloud-go/v2/hcloud"
 
@@ -92,6 +93,7 @@ func convertBalancer(b *hcloud.LoadBalancer) provider.LoadBalancer {
 	for _, s := range b.Services {
 		out.Services = append(out.Services, provider.BalancerService{
 			ListenPort: s.ListenPort, TargetPort: s.DestinationPort, PlainTCP: s.Protocol == hcloud.LoadBalancerServiceProtocolTCP && !s.Proxyprotocol,
+			HasOldCheck: s.HealthCheck.HTTP != nil && s.HealthCheck.HTTP.Path == "/version",
 		})
 	}
 	for _, t := range b.Targets {
@@ -101,7 +103,7 @@ func convertBalancer(b *hcloud.LoadBalancer) provider.LoadBalancer {
 }
 
 func convertTarget(t hcloud.LoadBalancerTarget) provider.Target {
-	target := provider.Target{Health: map[int]fleet.TargetHealth{}}
+	target := provider.Target{Health: map[int]fleet.TargetHealth{}, Reason: map[int]string{}}
 	switch {
 	case t.Type == hcloud.LoadBalancerTargetTypeServer && t.Server != nil:
 		target.ProviderID = strconv.FormatInt(t.Server.Server.ID, 10)
@@ -112,6 +114,12 @@ func convertTarget(t hcloud.LoadBalancerTarget) provider.Target {
 	}
 	for _, h := range t.HealthStatus {
 		target.Health[h.ListenPort] = fleet.TargetHealth(h.Status)
+		switch {
+		case h.HTTPStatusCode != nil:
+			target.Reason[h.ListenPort] = "HTTP status " + strconv.Itoa(*h.HTTPStatusCode)
+		case h.Detail != nil:
+			target.Reason[h.ListenPort] = strings.ReplaceAll(string(*h.Detail), "_", " ")
+		}
 	}
 	return target
 }
@@ -148,5 +156,19 @@ func (d *Driver) RemoveTarget(ctx context.Context, balancerID string, t fleet.Ta
 	if fleet.KindOf(err) == fleet.NotFound {
 		return nil
 	}
+	return err
+}
+
+// UpdateAPICheck implements provider.NetworkDriver.
+func (d *Driver) UpdateAPICheck(ctx context.Context, balancerID string, listenPort int) error {
+	check := apiCheck()
+	options := hcloud.LoadBalancerUpdateServiceOpts{HealthCheck: &hcloud.LoadBalancerUpdateServiceOptsHealthCheck{
+		Protocol: check.Protocol, Port: check.Port, Interval: check.Interval, Timeout: check.Timeout, Retries: check.Retries,
+		HTTP: (*hcloud.LoadBalancerUpdateServiceOptsHealthCheckHTTP)(check.HTTP),
+	}}
+	_, err := d.runAction(ctx, "update the health check of load balancer "+balancerID, func() (*hcloud.Action, error) {
+		a, _, err := d.api.LoadBalancer.UpdateService(ctx, &hcloud.LoadBalancer{ID: numericID(balancerID)}, listenPort, options)
+		return a, err
+	})
 	return err
 }

@@ -69,22 +69,26 @@ func networkOptions(o fleet.ResourceOrder, labels map[string]string) hcloud.Netw
 	}
 }
 
-func balancerOptions(o fleet.ResourceOrder, labels map[string]string, networkID string) hcloud.LoadBalancerCreateOpts {
-	port := new(provider.KubernetesPort)
-	// A TCP check would pass a hung API server. Talos disables anonymous requests by default, so 401 is healthy too.
-	check := &hcloud.LoadBalancerCreateOptsServiceHealthCheck{
-		Protocol: hcloud.LoadBalancerServiceProtocolHTTP, Port: port,
+// apiCheck fails for an API server without etcd, which still accepts connections and reports its version. Before Talos 1.14,
+// anonymous requests get 401 in any state, so there only the manager's own probe notices. 403 comes during the start.
+func apiCheck() *hcloud.LoadBalancerCreateOptsServiceHealthCheck {
+	return &hcloud.LoadBalancerCreateOptsServiceHealthCheck{
+		Protocol: hcloud.LoadBalancerServiceProtocolHTTP, Port: new(provider.KubernetesPort),
 		Interval: new(5 * time.Second), Timeout: new(3 * time.Second), Retries: new(2),
 		HTTP: &hcloud.LoadBalancerCreateOptsServiceHealthCheckHTTP{
-			TLS: new(true), Path: new("/version"), StatusCodes: []string{"200", "401", "403"},
+			TLS: new(true), Path: new("/readyz"), StatusCodes: []string{"200", "401"},
 		},
 	}
+}
+
+func balancerOptions(o fleet.ResourceOrder, labels map[string]string, networkID string) hcloud.LoadBalancerCreateOpts {
+	port := new(provider.KubernetesPort)
 	opts := hcloud.LoadBalancerCreateOpts{
 		Name: o.Name, Labels: labels, Location: &hcloud.Location{Name: o.Location},
 		LoadBalancerType: &hcloud.LoadBalancerType{Name: provider.BalancerType},
 		Services: []hcloud.LoadBalancerCreateOptsService{{
 			Protocol: hcloud.LoadBalancerServiceProtocolTCP, ListenPort: port, DestinationPort: port,
-			Proxyprotocol: new(false), HealthCheck: check,
+			Proxyprotocol: new(false), HealthCheck: apiCheck(),
 		}},
 	}
 	if networkID != "" {

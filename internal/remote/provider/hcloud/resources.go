@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"math/big"
+	"slices"
 	"strconv"
 
 	"github.com/hetznercloud/hcloud-go/v2/hcloud"
@@ -28,9 +29,12 @@ func (d *Driver) Billed(ctx context.Context) (fleet.PriceList, []provider.Resour
 		byLocation := map[string]fleet.Price{}
 		for _, p := range t.Pricings {
 			byLocation[p.Location.Name] = fleet.Price{Net: p.Monthly.Net, Currency: prices.Currency}
-			list.IPv4[p.Location.Name] = monthlyOfIPv4(p.Location, prices)
+			list.IPv4[p.Location.Name] = monthlyOfIPv4(p.Location.Name, prices)
 		}
 		list.Servers[t.ServerType.Name] = byLocation
+	}
+	if err == nil {
+		list.Ends, err = d.announcedEnds(ctx)
 	}
 	return list, all, err
 }
@@ -57,6 +61,9 @@ func (d *Driver) listResources(ctx context.Context, other ...resourceLister) (hc
 
 func (d *Driver) volumes(ctx context.Context, prices hcloud.Pricing) (all []provider.Resource, err error) {
 	volumes, err := d.api.Volume.All(ctx)
+	if err == nil {
+		err = d.findServersOf(ctx, volumes)
+	}
 	for _, v := range volumes {
 		size := strconv.Itoa(v.Size)
 		all = append(all, provider.Resource{
@@ -66,6 +73,24 @@ func (d *Driver) volumes(ctx context.Context, prices hcloud.Pricing) (all []prov
 		})
 	}
 	return all, d.wrapError(ctx, err, "list volumes")
+}
+
+// findServersOf asks the servers before it believes that a volume is detached. Hetzner is removing a volume's own field.
+func (d *Driver) findServersOf(ctx context.Context, volumes []*hcloud.Volume) error {
+	if len(volumes) == 0 || slices.ContainsFunc(volumes, func(v *hcloud.Volume) bool { return v.Server != nil }) {
+		return nil
+	}
+	servers, err := d.api.Server.All(ctx)
+	holders := map[int64]*hcloud.Server{}
+	for _, s := range servers {
+		for _, v := range s.Volumes {
+			holders[v.ID] = s
+		}
+	}
+	for _, v := range volumes {
+		v.Server = holders[v.ID]
+	}
+	return err
 }
 
 func (d *Driver) floatingIPs(ctx context.Context, prices hcloud.Pricing) (all []provider.Resource, err error) {

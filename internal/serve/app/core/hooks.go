@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/addons"
 	"github.com/talos-manager/talos-manager/internal/operation/cloud"
 	"github.com/talos-manager/talos-manager/internal/operation/reconcile"
@@ -27,8 +29,12 @@ func (h hooks) ProbeNewlyAssigned(ctx context.Context, s fleet.Server) fleet.Ser
 	return h.reconciler.ProbeNewlyAssigned(ctx, s)
 }
 
-func (h hooks) RunsConfiguredTalos(ctx context.Context, s fleet.Server) bool {
-	return h.Prober.Talos(ctx, s).Configured
+func (h hooks) RunsConfiguredTalos(ctx context.Context, s fleet.Server) fleet.ProbeResult {
+	return operation.RunsConfiguredTalos(ctx, h.Operations.Runner, s)
+}
+
+func (h hooks) OpenWorkloads(ctx context.Context, clusterID string) (manage.Workloads, error) {
+	return h.Operations.Kubernetes(ctx, clusterID)
 }
 
 func (h hooks) SendTestMessage(ctx context.Context, n fleet.Notifier) error {

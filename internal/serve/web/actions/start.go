@@ -39,7 +39,8 @@ func (s *Site) start(r *http.Request, req request) (fleet.Operation, error) {
 	}
 	ctx, options := r.Context(), req.optionsJSON(confirmed.given)
 	if confirmed.given {
-		return s.Operations.StartPreviewed(ctx, access.Actor(ctx), req.Kind, req.targetID(), options, confirmed.unreachable)
+		return s.Operations.StartPreviewed(ctx, access.Actor(ctx), req.Kind, req.targetID(), options,
+			confirmed.unreachable, confirmed.losses...)
 	}
 	return s.Operations.Start(ctx, access.Actor(ctx), req.Kind, req.targetID(), options)
 }
@@ -48,6 +49,7 @@ func (s *Site) start(r *http.Request, req request) (fleet.Operation, error) {
 type confirmation struct {
 	given       bool
 	unreachable []string // the nodes that the page showed as skipped
+	losses      []string
 }
 
 // isConfirmed reports whether the click answers the operation's first question. If something is lost, it does so only if the
@@ -65,7 +67,7 @@ func (s *Site) isConfirmed(r *http.Request, req request) (confirmation, error) {
 		return confirmation{}, nil
 	}
 	now, err := s.Operations.DryRun(r.Context(), req.Kind, req.targetID(), req.optionsJSON(false))
-	return confirmation{shown == questionKey(req, now.Question), now.Plan.Unreachable}, err
+	return confirmation{shown == questionKey(req, now.Question), now.Plan.Unreachable, now.Losses}, err
 }
 
 func (req request) checkTypedName(r *http.Request) error {

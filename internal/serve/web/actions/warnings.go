@@ -35,7 +35,7 @@ func (s *Site) checkWarningsShown(r *http.Request, req request, target string) (
 		return confirmation{}, fleet.Errorf(fleet.Conflict, "nothing has started on %s: %w", now.Name, errWarningsNotShown).
 			WithHint("review them below, then submit again")
 	}
-	return confirmation{true, now.Plan.Unreachable}, nil
+	return confirmation{true, now.Plan.Unreachable, now.Losses}, nil
 }
 
 // withDryRun returns a loader for a rejected form. If warnings are among the reasons, its page comes with the dry run.

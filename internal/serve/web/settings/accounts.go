@@ -9,8 +9,10 @@ import (
 	"github.com/a-h/templ"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/field"
+	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
 	"github.com/talos-manager/talos-manager/internal/serve/web/records"
@@ -173,9 +175,25 @@ func (s *Site) RotateCredentials(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadAccountsPage, err)
 	}
+	old, err := s.Store.Account(r.Context(), r.PathValue("ref"))
+	if err != nil {
+		return err
+	}
 	a, err := s.Manager.RotateCredentials(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), credentials)
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadAccountsPage, err)
+	}
+	if a.HasSecretOf(old) {
+		return s.RedirectDone(w, r, "/accounts", a.Name+" already has these credentials: do not revoke them")
+	}
+	holders, err := manage.OldTokenHolders(r.Context(), s.Store, a)
+	if err != nil {
+		return err
+	}
+	if len(holders) > 0 {
+		clusters := lists.Map(holders, func(h client.TokenHolder) string { return h.Cluster })
+		return s.RedirectDone(w, r, "/accounts", a.Name+" uses the new token. Do not revoke the old one yet: first upgrade the add-on "+
+			holders[0].Addon+" of "+fleet.JoinTruncated(clusters, 10)+", which passes the token on")
 	}
 	return s.RedirectDone(w, r, "/accounts", a.Name+" uses the new credentials: revoke the old ones at Hetzner now")
 }

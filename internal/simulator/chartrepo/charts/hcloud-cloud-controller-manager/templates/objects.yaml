@@ -18,8 +18,14 @@ spec:
     metadata:
       labels:
         app.kubernetes.io/name: hcloud-cloud-controller-manager
+        {{- range $name, $text := .Values.podLabels }}
+        {{ $name }}: {{ quote $text }}
+        {{- end }}
       annotations: {{ toJson (default dict .Values.podAnnotations) }}
     spec:
+      {{- with .Values.affinity }}
+      affinity: {{ toJson . }}
+      {{- end }}
       nodeSelector: {{ toJson (default dict .Values.nodeSelector) }}
       tolerations:
         - {key: node-role.kubernetes.io/control-plane, operator: Exists}

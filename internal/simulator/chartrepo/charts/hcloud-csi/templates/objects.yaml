@@ -19,8 +19,14 @@ spec:
     metadata:
       labels:
         app.kubernetes.io/name: hcloud-csi-controller
+        {{- range $name, $text := .Values.controller.podLabels }}
+        {{ $name }}: {{ quote $text }}
+        {{- end }}
       annotations: {{ toJson (default dict .Values.controller.podAnnotations) }}
     spec:
+      {{- with .Values.controller.affinity }}
+      affinity: {{ toJson . }}
+      {{- end }}
       nodeSelector: {{ toJson (default dict .Values.controller.nodeSelector) }}
       tolerations: {{ toJson (default list .Values.controller.tolerations) }}
       containers:
@@ -38,6 +44,19 @@ spec:
             {{- end }}
             - name: HCLOUD_VOLUME_EXTRA_LABELS
               value: {{ trimPrefix "," $labels | quote }}
+{{- if gt (int .Values.controller.replicaCount) 1 }}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: hcloud-csi-controller
+  namespace: {{ .Release.Namespace }}
+spec:
+  minAvailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: hcloud-csi-controller
+{{- end }}
 ---
 apiVersion: apps/v1
 kind: DaemonSet

@@ -12,8 +12,14 @@ spec:
     metadata:
       labels:
         app.kubernetes.io/name: metrics-server
+        {{- range $name, $text := .Values.podLabels }}
+        {{ $name }}: {{ quote $text }}
+        {{- end }}
       annotations: {{ toJson (default dict .Values.podAnnotations) }}
     spec:
+      {{- with .Values.affinity }}
+      affinity: {{ toJson . }}
+      {{- end }}
       nodeSelector: {{ toJson (default dict .Values.nodeSelector) }}
       tolerations: {{ toJson (default list .Values.tolerations) }}
       containers:
