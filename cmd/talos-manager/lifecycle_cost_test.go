@@ -26,18 +26,22 @@ func (c *clusterModel) checkCost() {
 			sum += float64(count) * price
 		}
 	}
+	addAddress := func(location string) {
+		for _, p := range prices.PrimaryIPs[0].Pricings {
+			addIf(p.Location == location, 1, p.Monthly.Net)
+		}
+	}
 	for _, s := range servers {
 		for _, p := range s.ServerType.Pricings {
 			addIf(p.Location.Name == s.Location.Name, 1, p.Monthly.Net)
 		}
-		for _, p := range prices.PrimaryIPs[0].Pricings {
-			addIf(p.Location == s.Location.Name, 1, p.Monthly.Net)
-		}
+		addAddress(s.Location.Name)
 	}
 	for _, b := range balancers {
 		for _, p := range b.LoadBalancerType.Pricings {
 			addIf(p.Location.Name == b.Location.Name, 1, p.Monthly.Net)
 		}
+		addAddress(b.Location.Name)
 	}
 	for _, v := range volumes {
 		addIf(true, v.Size, prices.Volume.PerGBMonthly.Net)
