@@ -42,6 +42,8 @@ type Kubernetes struct {
 
 	clockOffsets    sync.Map // by node
 	cloudController atomic.Bool
+
+	nodePorts sync.Map // *nodePorts, by boot ID
 }
 
 var _ world.Kubernetes = (*Kubernetes)(nil)

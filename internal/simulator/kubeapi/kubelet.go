@@ -26,6 +26,7 @@ type kubelet struct {
 	renewedAt                    time.Time               // of the lease; likewise
 
 	podServers podServers
+	nodePorts  *nodePorts
 }
 
 // RunKubelet registers the node once the API is reachable, turns it Ready, and maintains its lease and pods until ctx ends. It
@@ -38,6 +39,7 @@ func (k *Kubernetes) RunKubelet(ctx context.Context, clusterName string, conf wo
 	c.missedHeartbeats[conf.Node] = 0
 	c.membersMu.Unlock()
 	defer kl.detach()
+	kl.nodePorts = k.nodePortsOf(ctx, kl)
 	for ctx.Err() == nil {
 		kl.registerAndRun(ctx, c.currentEpoch())
 	}
@@ -107,14 +109,13 @@ func (kl *kubelet) registerAndRun(ctx context.Context, epoch int) {
 	if !kl.world.Sleep(ctx, kl.randomDuration(time.Second, 10*time.Second)) {
 		return
 	}
-	interval, ports := kl.leaseInterval(), nodePorts{}
-	defer ports.serve(kl, nil)
+	interval := kl.leaseInterval()
 	for ctx.Err() == nil && kl.currentEpoch() == epoch {
 		kl.reportReady()
 		if kl.canReachAPI() {
 			kl.renewLease()
 			kl.syncPods()
-			ports.serve(kl, kl.servicesByNodePort())
+			kl.nodePorts.serve(kl, kl.servicesByNodePort())
 		}
 		kl.waitForWork(ctx, interval)
 	}
@@ -180,7 +181,15 @@ func (c *cluster) runsPods(node string) bool {
 	c.membersMu.Lock()
 	kl := c.lastKubelets[node]
 	c.membersMu.Unlock()
-	return kl != nil && !kl.isShuttingDown() && (kl.conf.IsUp == nil || kl.conf.IsUp())
+	if kl == nil {
+		return false
+	}
+	select {
+	case <-kl.conf.Down:
+		return false
+	default:
+		return !kl.isShuttingDown()
+	}
 }
 
 // leaseInterval returns the time between lease renewals: the kubelet's 10 s, or more in a fast world, where a thousand renewals

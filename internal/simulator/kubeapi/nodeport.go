@@ -1,10 +1,12 @@
 package kubeapi
 
 import (
+	"context"
 	"io"
 	"net/http"
 	"net/netip"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	corev1 "k8s.io/api/core/v1"
@@ -43,27 +45,63 @@ func (c *cluster) servicesByNodePort() map[int32]*corev1.Service {
 	return all
 }
 
-// nodePorts stands in for a node's kube-proxy. Only the kubelet's loop uses it.
-type nodePorts map[int32]*http.Server
+// nodePorts stands in for a node's kube-proxy. Its rules outlive a restart of the kubelet, but not one of the machine.
+type nodePorts struct {
+	mu      sync.Mutex
+	cluster *cluster
+	open    map[int32]*http.Server // nil once the machine is down
+}
+
+// nodePortsOf returns the ports of a kubelet's boot. If the end of the boot is unknown, they close when ctx ends.
+func (k *Kubernetes) nodePortsOf(ctx context.Context, kl *kubelet) *nodePorts {
+	stored, exists := k.nodePorts.LoadOrStore(kl.bootID, &nodePorts{open: map[int32]*http.Server{}})
+	p, down := stored.(*nodePorts), kl.conf.Down
+	if exists {
+		return p
+	}
+	if down == nil {
+		down = ctx.Done()
+	}
+	k.world.Go(func(ctx context.Context) {
+		select {
+		case <-down:
+		case <-ctx.Done():
+		}
+		k.nodePorts.Delete(kl.bootID)
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		for _, server := range p.open {
+			server.Close()
+		}
+		p.open = nil
+	})
+	return p
+}
 
 // serve listens on exactly the wanted ports.
-func (open nodePorts) serve(kl *kubelet, wanted map[int32]*corev1.Service) {
-	for port, server := range open {
-		if wanted[port] == nil {
+func (p *nodePorts) serve(kl *kubelet, wanted map[int32]*corev1.Service) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for port, server := range p.open {
+		if wanted[port] == nil || p.cluster != kl.cluster {
 			server.Close()
-			delete(open, port)
+			delete(p.open, port)
 		}
 	}
+	p.cluster = kl.cluster
+	if p.open == nil || len(kl.conf.HostAddresses) == 0 {
+		return
+	}
 	for port := range wanted {
-		if open[port] != nil || len(kl.conf.HostAddresses) == 0 {
+		if p.open[port] != nil {
 			continue
 		}
 		l, err := kl.world.Net.Listen(netip.AddrPortFrom(kl.conf.HostAddresses[0], uint16(port)).String())
 		if err != nil {
-			continue // the previous kubelet still has it
+			continue // the previous boot still has it
 		}
-		open[port] = &http.Server{Handler: kl.nodePortHandler(port)}
-		go open[port].Serve(l) //nolint:errcheck // ends with Close
+		p.open[port] = &http.Server{Handler: kl.nodePortHandler(port)}
+		go p.open[port].Serve(l) //nolint:errcheck // ends with Close
 	}
 }
 

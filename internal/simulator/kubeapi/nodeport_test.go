@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/netip"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -18,10 +17,10 @@ import (
 func TestAPodOnANodeThatIsDownFailsItsShareOfRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, 1)
-		var isDown atomic.Bool
-		l.startKubelet("w-1", func(k *world.Kubelet) { k.HostAddresses = k.Addresses })
+		firstDown, secondDown := make(chan struct{}), make(chan struct{})
+		stopKubelet := l.startKubelet("w-1", func(k *world.Kubelet) { k.HostAddresses, k.Down = k.Addresses, firstDown })
 		l.startKubelet("w-2", func(k *world.Kubelet) {
-			k.Addresses, k.IsUp = []netip.Addr{netip.MustParseAddr("10.0.0.3")}, func() bool { return !isDown.Load() }
+			k.Addresses, k.Down = []netip.Addr{netip.MustParseAddr("10.0.0.3")}, secondDown
 		})
 		core, web := l.adminClient().CoreV1(), map[string]string{"app": "web"}
 		for _, node := range []string{"w-1", "w-2"} {
@@ -49,9 +48,20 @@ func TestAPodOnANodeThatIsDownFailsItsShareOfRequests(t *testing.T) {
 		if got := getTwice(); got != "map[200:2]" {
 			t.Errorf("with both nodes up, the statuses are %s", got)
 		}
-		isDown.Store(true)
+		stopKubelet()
+		if got := getTwice(); got != "map[200:2]" {
+			t.Errorf("while a kubelet restarts, the statuses are %s", got)
+		}
+		close(secondDown)
 		if got := getTwice(); got != "map[200:1 502:1]" {
 			t.Errorf("with one node down, the statuses are %s", got)
 		}
+		close(firstDown)
+		synctest.Wait()
+		freed, err := l.world.Net.Listen("10.0.0.2:30080")
+		if err != nil {
+			t.Fatalf("the port outlived its machine: %v", err)
+		}
+		freed.Close()
 	})
 }

@@ -182,7 +182,7 @@ func (k *kubeRuntime) prepareKubeletStart(key string) world.Kubelet {
 			return other != nil && currentKey == key
 		},
 		APIServerNode: k.apiServerNodeName,
-		IsUp:          func() bool { return n.ctx.Err() == nil },
+		Down:          n.ctx.Done(),
 		FlannelAddress: func() netip.Addr {
 			args, _ := flannelArgs(n.env.Clusters.runningNodes(n))
 			return n.net.Load().flannelAddress(args)

@@ -76,7 +76,7 @@ type Kubelet struct {
 	MemoryBytes    int64
 	Load           *Load // follows the running pods; nil: the node has no metrics
 	CanReachAPI    func() bool
-	IsUp           func() bool              // its machine is still in this boot; nil: always
+	Down           <-chan struct{}          // closed when its machine leaves this boot; nil: never
 	FlannelAddress func() netip.Addr        // where Flannel's tunnel ends; nil: it does not run
 	APIServerNode  func() string            // node whose API server it uses; nil: any that accepts it
 	StaticPods     func() map[string]string // images of a control plane's static pods by name; nil: derived from its API server's version
