@@ -8,6 +8,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/base/panics"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/remote/kube"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
@@ -49,13 +50,17 @@ const (
 	FreeServerStep = "free the server"
 )
 
-// LastOperationOn returns a server's newest operation with its steps, or the zero value.
+// LastOperationOn returns a server's newest operation with its steps, or the zero value. It skips a destroy that has not
+// succeeded, which would otherwise hide the evidence from its own checks.
 func LastOperationOn(ctx context.Context, r *Runner, s fleet.Server) (fleet.Operation, error) {
 	if s.ID == "" {
 		return fleet.Operation{}, nil
 	}
 	ctx = rights.Unscoped(ctx)
-	last, err := r.Store.Operations(ctx, store.OperationFilter{ServerID: s.ID, Limit: 1})
+	last, err := r.Store.Operations(ctx, store.OperationFilter{ServerID: s.ID})
+	last = slices.DeleteFunc(last, func(op fleet.Operation) bool {
+		return op.Kind == verb.Destroy.Kind && op.State != fleet.Succeeded
+	})
 	if len(last) == 0 {
 		return fleet.Operation{}, err
 	}
