@@ -156,8 +156,15 @@ func (c *clusterModel) changeAddon(action, replicas string, flags ...string) {
 	c.change(c.hasMetricsReplicas(replicas), append(command, flags...)...)
 }
 
-func (c *clusterModel) installAddon() { c.changeAddon("install", "1") }
-func (c *clusterModel) removeAddon()  { c.changeAddon("remove", "") }
+func (c *clusterModel) installAddon() {
+	replicas := "1"
+	if c.record().Servers.ControlPlanes >= 3 {
+		replicas = "2"
+	}
+	c.changeAddon("install", replicas)
+}
+
+func (c *clusterModel) removeAddon() { c.changeAddon("remove", "") }
 
 func (c *clusterModel) upgradeAddon() {
 	replicas := pick(c.rand, "2", "3")
