@@ -47,6 +47,7 @@ func RunsConfiguredTalos(ctx context.Context, r *Runner, s fleet.Server) fleet.P
 // The steps that verify a wipe, and that unassign a server that has left its cluster.
 const (
 	WaitWipedStep  = "wait until it is wiped"
+	NoteWipedStep  = "note that it is wiped"
 	FreeServerStep = "free the server"
 )
 
@@ -59,7 +60,7 @@ func LastOperationOn(ctx context.Context, r *Runner, s fleet.Server) (fleet.Oper
 	ctx = rights.Unscoped(ctx)
 	last, err := r.Store.Operations(ctx, store.OperationFilter{ServerID: s.ID})
 	last = slices.DeleteFunc(last, func(op fleet.Operation) bool {
-		return op.Kind == verb.Destroy.Kind && op.State != fleet.Succeeded
+		return op.Kind == verb.DestructionVerb().Kind && op.State != fleet.Succeeded
 	})
 	if len(last) == 0 {
 		return fleet.Operation{}, err
@@ -67,9 +68,10 @@ func LastOperationOn(ctx context.Context, r *Runner, s fleet.Server) (fleet.Oper
 	return r.Store.Operation(ctx, last[0].ID)
 }
 
-// HasFreedServer reports whether an operation has taken its server out of the cluster.
+// HasFreedServer reports whether an operation has removed its server from the cluster, or has wiped its machine config.
 func HasFreedServer(op fleet.Operation) bool {
-	return op.State == fleet.Succeeded && HasReachedStep(op, FreeServerStep)
+	hasLeft := HasReachedStep(op, FreeServerStep) || HasReachedStep(op, NoteWipedStep)
+	return op.State == fleet.Succeeded && hasLeft
 }
 
 // wasJustWiped covers the time until WaitsForConfig has its evidence.

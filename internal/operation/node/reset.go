@@ -29,7 +29,7 @@ func (o *Operations) resetDefinition() operation.Definition {
 			}
 			if options.DeletesConfig() {
 				return slices.Concat(o.beforeWipeSteps(options.MovesPods()), wiping, o.removeFromClusterSteps(), []workflow.Step{
-					{Name: "note that it is wiped", Do: o.ServerStep(o.recordWiped)},
+					{Name: operation.NoteWipedStep, Do: o.ServerStep(o.recordWiped)},
 				}), err
 			}
 			return slices.Concat(
