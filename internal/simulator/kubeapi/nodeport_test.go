@@ -62,6 +62,6 @@ func TestAPodOnANodeThatIsDownFailsItsShareOfRequests(t *testing.T) {
 		if err != nil {
 			t.Fatalf("the port outlived its machine: %v", err)
 		}
-		freed.Close()
+		l.must(nil, freed.Close())
 	})
 }
