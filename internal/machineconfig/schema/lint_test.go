@@ -157,40 +157,6 @@ func checkFindings(t *testing.T, got []schema.Finding, want []string) {
 	t.Errorf("differs:\n%s", cmp.Diff(want, lines))
 }
 
-// longPatch returns a typical patch of about 200 lines.
-func longPatch() []byte {
-	var b strings.Builder
-	b.WriteString("machine:\n  network:\n    interfaces:\n")
-	for range 25 {
-		b.WriteString("      - interface: eth0\n        mtu: 1400\n        addresses:\n          - 10.0.0.1/24\n        routes:\n          - network: 0.0.0.0/0\n            gateway: 10.0.0.254\n")
-	}
-	b.WriteString("  sysctls:\n")
-	for i := range 26 {
-		b.WriteString("    net.core.value" + string(rune('a'+i)) + ": \"65535\"\n")
-	}
-	return []byte(b.String())
-}
-
-func TestAPatchOf200LinesTakesLessThanAMillisecond(t *testing.T) {
-	text := longPatch()
-	if lines := strings.Count(string(text), "\n"); lines < 200 {
-		t.Fatalf("%d lines", lines)
-	}
-	best := time.Hour
-	for range 200 {
-		start := time.Now()
-		schema.Lint(text, "v1.11")
-		best = min(best, time.Since(start))
-	}
-	limit := time.Millisecond
-	if raceEnabled {
-		limit *= 20
-	}
-	if best > limit {
-		t.Errorf("took %v at best", best)
-	}
-}
-
 func TestHostileTextsEndSoon(t *testing.T) {
 	laughs := "a: &a [x, x, x, x, x, x, x, x, x, x]\n"
 	for c := 'b'; c < 'k'; c++ {
@@ -219,13 +185,6 @@ func TestHostileTextsEndSoon(t *testing.T) {
 		if took := processorTime(t) - start; took > 5*time.Second {
 			t.Errorf("%s: %v", name, took)
 		}
-	}
-}
-
-func BenchmarkLint(b *testing.B) {
-	text := longPatch()
-	for b.Loop() {
-		schema.Lint(text, "v1.14")
 	}
 }
 

@@ -3,6 +3,7 @@ package api_test
 import (
 	"bufio"
 	"context"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -304,19 +305,22 @@ func TestAStreamSendsEveryLineOnceAndEndsWithTheOperation(t *testing.T) {
 	l.appendLog(o.ID, "one", "two")
 	f := l.follow(l.Client, o.ID, 0)
 	f.waitFor(t, "first lines", f.hasLine("one|two"))
-	began := time.Now()
-	l.appendLog(o.ID, "three")
-	f.waitFor(t, "line that is added", f.hasLine("three"))
-
-	if took := time.Since(began); took > 900*time.Millisecond {
-		t.Errorf("a line came after %s: the change was not heard of", took)
+	want, fastest := "one two", time.Hour
+	for i := range 5 { // a busy computer delays some lines, but polling would delay all
+		line, began := fmt.Sprint("added-", i), time.Now()
+		l.appendLog(o.ID, line)
+		f.waitFor(t, "line that is added", f.hasLine(line))
+		want, fastest = want+" "+line, min(fastest, time.Since(began))
+	}
+	if fastest > 900*time.Millisecond {
+		t.Errorf("the fastest line came after %s: the change was not heard of", fastest)
 	}
 	l.finishOperation(o.ID, fleet.Succeeded)
 	if err := <-f.done; err != nil {
 		t.Fatal(err)
 	}
 
-	if got := strings.Join(f.texts, " "); got != "one two three" {
+	if got := strings.Join(f.texts, " "); got != want {
 		t.Errorf("lines: %s", got)
 	}
 	if f.states[len(f.states)-1] != client.Succeeded || f.lost != 0 {
@@ -325,7 +329,7 @@ func TestAStreamSendsEveryLineOnceAndEndsWithTheOperation(t *testing.T) {
 
 	last := f.seqs[1]
 	again := l.follow(l.Client, o.ID, last)
-	if err := <-again.done; err != nil || strings.Join(again.texts, " ") != "three" {
+	if err := <-again.done; err != nil || "one two "+strings.Join(again.texts, " ") != want {
 		t.Errorf("resumed after %d: %v %v", last, again.texts, err)
 	}
 

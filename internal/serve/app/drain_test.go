@@ -11,7 +11,7 @@ import (
 // A load balancer learns of a shutdown before the replica stops serving.
 func TestAManagerKeepsServingWhileItDrains(t *testing.T) {
 	s := nowhere(t, t.TempDir())
-	s.DrainDelay = time.Second
+	s.DrainDelay = 5 * time.Second
 	a := newApp(t, s)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -32,7 +32,7 @@ func TestAManagerKeepsServingWhileItDrains(t *testing.T) {
 		t.Fatalf("while it runs: %d", code)
 	}
 	stop()
-	for begin := time.Now(); ask("/readyz") == http.StatusOK && time.Since(begin) < time.Second/2; {
+	for ask("/readyz") == http.StatusOK {
 		time.Sleep(time.Millisecond)
 	}
 	if ready, works := ask("/readyz"), ask("/healthz"); ready != http.StatusServiceUnavailable || works != http.StatusOK {

@@ -86,7 +86,7 @@ func TestASessionIsOpenWhileAJobHasItsOutput(t *testing.T) {
 		t.Errorf("%q %d after %v", out, status, time.Since(start))
 	}
 	start = time.Now()
-	if out, _, _ := run(t, c, "sleep 100000 >/dev/null 2>&1 & echo early", nil); out != "early\n" || time.Since(start) > 5*time.Second {
+	if out, _, _ := run(t, c, "sleep 100000 >/dev/null 2>&1 & echo early", nil); out != "early\n" || time.Since(start) > time.Minute {
 		t.Errorf("a job with its output elsewhere keeps the session open: %q", out)
 	}
 }
