@@ -66,10 +66,10 @@ func (a *applications) step(name string, run func()) {
 func (a *applications) deploy() {
 	manifests, err := filepath.Abs("testdata/applications.yaml")
 	a.must(err)
-	a.kubectl("apply", "--server-side", "--validate=false", "-f", manifests)
 	for _, m := range a.machines(a.name + "-control-plane-*") {
 		a.createLocalVolume("queue", m)
 	}
+	a.kubectl("apply", "--server-side", "--validate=false", "-f", manifests)
 }
 
 // awaitApplications waits until all pods run and the web application answers. If a pod stays Pending meanwhile, status
@@ -78,7 +78,7 @@ func (a *applications) awaitApplications() {
 	began := time.Now()
 	a.await(func() error {
 		for app, want := range replicas {
-			if time.Since(began) > statusDelay && a.isPending(app) {
+			if time.Since(began) > statusDelay && a.isStuck(app) {
 				a.checkStatus(0, app)
 				a.detachFromDeletedServers()
 			}
@@ -101,6 +101,15 @@ func (a *applications) podsWhere(selector string, matches func(corev1.Pod) bool)
 
 func (a *applications) isPending(app string) bool {
 	return len(a.podsWhere("app="+app, func(p corev1.Pod) bool { return p.Status.Phase == corev1.PodPending })) > 0
+}
+
+// isStuck reports whether a pod has been Pending for longer than status may take. Scheduling it restarts that time.
+func (a *applications) isStuck(app string) bool {
+	return len(a.podsWhere("app="+app, func(p corev1.Pod) bool {
+		isRecent := func(c corev1.PodCondition) bool { return time.Since(c.LastTransitionTime.Time) < statusDelay }
+		isNew := time.Since(p.CreationTimestamp.Time) < statusDelay
+		return p.Status.Phase == corev1.PodPending && !isNew && !slices.ContainsFunc(p.Status.Conditions, isRecent)
+	})) > 0
 }
 
 func (a *applications) describePods(app string) (text string) {

@@ -157,7 +157,10 @@ func (c *ControlPlane) RunControllers(ctx context.Context, rootCAs []byte, flags
 		return err
 	}
 	controllers, ctx := errgroup.WithContext(ctx)
-	controllers.Go(func() error { return c.run(ctx, "kube-scheduler", "--config=scheduler.yaml", "--secure-port=0") })
+	controllers.Go(func() error {
+		// If the scheduler misses the event of a new volume, only this timer makes it try the pod again.
+		return c.run(ctx, "kube-scheduler", "--config=scheduler.yaml", "--secure-port=0", "--pod-max-in-unschedulable-pods-duration=10s")
+	})
 	controllers.Go(func() error {
 		return c.run(ctx, "kube-controller-manager", slices.Concat([]string{
 			"--kubeconfig=kubeconfig", "--secure-port=0", "--leader-elect=false", "--flex-volume-plugin-dir=plugins",
