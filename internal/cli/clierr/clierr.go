@@ -28,6 +28,15 @@ func IsMissingRoute(err error) bool {
 	return ok && (e.Status == http.StatusNotFound || e.Status == http.StatusMethodNotAllowed)
 }
 
+// IsUnknownRoute is like IsMissingRoute, but false if the route exists and something that the request names does not.
+func IsUnknownRoute(err error) bool {
+	e, ok := errors.AsType[*client.Error](err)
+	return ok && (e.Status == http.StatusMethodNotAllowed || strings.HasPrefix(e.Message, unknownRoute))
+}
+
+// unknownRoute begins the message of every release for a path that it does not serve.
+const unknownRoute = "there is no route "
+
 // ErrNotLoggedIn marks the errors with which the manager, not a provider, has rejected credentials.
 var ErrNotLoggedIn = errors.New("not logged in")
 

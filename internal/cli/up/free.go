@@ -53,7 +53,7 @@ func (u *upRun) findForeignNodes(ctx context.Context) error {
 }
 
 func (u *upRun) explainMissingRoute(err error) error {
-	if clierr.IsMissingRoute(err) {
+	if clierr.IsUnknownRoute(err) {
 		return fleet.Errorf(fleet.Refused, "the manager at %s is too old for up to add servers", u.client.URL()).WithHint("upgrade it to this version")
 	}
 	return err

@@ -183,11 +183,6 @@ func (u *upRun) quoteMissingServers(ctx context.Context, w *upWork) (err error) 
 	if err := u.ensureAccount(ctx); err != nil {
 		return err
 	}
-	if f.Account != "" { // or its "not found" would look like a missing route
-		if _, err := u.client.Account(ctx, f.Account); err != nil {
-			return err
-		}
-	}
 	if err := u.askForMissingCloudFlags(ctx, w.size()); err != nil {
 		return u.explainMissingRoute(err)
 	}

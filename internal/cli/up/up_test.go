@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"encoding/pem"
 	"fmt"
+	"net/http"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -12,6 +13,7 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 // serversNamed returns servers whose IDs are their names. NAME:ROLE is assigned.
@@ -25,6 +27,26 @@ func serversNamed(names string) (all []client.Server) {
 		all = append(all, s)
 	}
 	return all
+}
+
+func TestOnlyAnUnknownRouteMeansThatTheManagerIsTooOld(t *testing.T) {
+	c, err := client.New(client.Options{URL: "http://127.0.0.1:1"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	u := &upRun{client: c}
+	for _, tc := range []struct {
+		err    client.Error
+		tooOld bool
+	}{
+		{client.Error{Status: http.StatusNotFound, Message: "there is no route /api/v1/orders/quote"}, true},
+		{client.Error{Status: http.StatusMethodNotAllowed}, true},
+		{client.Error{Status: http.StatusNotFound, Message: `no account "other"`}, false},
+	} {
+		if got := u.explainMissingRoute(&tc.err); (fleet.KindOf(got) == fleet.Refused) != tc.tooOld {
+			t.Errorf("%d %q became %v", tc.err.Status, tc.err.Message, got)
+		}
+	}
 }
 
 func TestSelectionsOfServers(t *testing.T) {
