@@ -183,7 +183,8 @@ func lifetimeOf(c credentialContext) time.Duration {
 func (p *program) accessDismiss() *cobra.Command {
 	return &cobra.Command{
 		Use: "dismiss CLUSTER ID", Short: "End the expiry warning of a talosconfig or kubeconfig",
-		Long:    "End the expiry warning of a file that is no longer used. The warning and the list have its ID. The file stays valid until it expires.",
+		Long: `End the expiry warning of a file that is no longer used. The warning and the list have its ID. The file
+stays valid until it expires.`,
 		Example: "  talos-manager cluster access dismiss prod ID", Args: expectArgs("CLUSTER", "ID"),
 		ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {

@@ -61,7 +61,8 @@ values. If you omit the user, it stays the same.`,
 	return cmd
 }
 
-// updateTokenHolders offers to give the new token to the clusters with the old one, and returns those that still have that.
+// updateTokenHolders offers to give the new token to the clusters with the old one. It returns the clusters that it has
+// not updated.
 func (p *program) updateTokenHolders(
 	ctx context.Context, c *client.Client, a client.Account, isConfirmed bool,
 ) (left []client.TokenHolder, err error) {

@@ -27,10 +27,10 @@ const (
 	FaultDatabase    = "database" // etcd's size, alarms or lag
 	FaultCertificate = "certificate"
 	FaultBackup      = "backup"
-	FaultGroup       = "group"   // a group of workers needs a person
+	FaultGroup       = "group"   // a node pool needs input
 	FaultProduct     = "product" // Hetzner stops selling something that the cluster would order again
 	FaultClock       = "clock"   // a control plane's clock differs from the manager's
-	FaultAccess      = "access"  // a person's access, or the CAs that people log in with
+	FaultAccess      = "access"  // a user's credentials, or the CAs that sign them
 )
 
 // FaultStage is how far a fault has escalated. Stages are stored.

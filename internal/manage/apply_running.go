@@ -66,7 +66,7 @@ func (a *applier) checkNewClusters(ctx context.Context, docs []fleetfile.Cluster
 const maxConcurrentProbes = 256
 
 // findRunning returns the name of a server that runs as a node, and of one that may, for each of the clusters that has one.
-// It does not probe the former nodes of this manager, which a person has taken out of their clusters.
+// It does not probe the former nodes of this manager, which a user has detached from their clusters.
 func (a *applier) findRunning(ctx context.Context, st *fleetState, clusters map[string]bool) (running, silent map[string]string) {
 	var mu sync.Mutex
 	running, silent = map[string]string{}, map[string]string{}

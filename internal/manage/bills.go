@@ -75,7 +75,7 @@ func (m *Manager) readBill(ctx context.Context, accountID string, records costRe
 	if bill.Prices, resources, err = p.Driver.Billed(ctx); err != nil || len(resources) == 0 {
 		return bill, err
 	}
-	use, err := p.loadUseAndClaims(ctx, m.OpenWorkloads, resources)
+	use, err := p.loadUseAndClaims(ctx, m.Workloads(), resources)
 	if err != nil {
 		return bill, err
 	}

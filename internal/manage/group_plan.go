@@ -30,7 +30,7 @@ type groupPlan struct {
 	staying        []GroupMember // the members that count afterwards
 	added, removed []GroupMember
 	refused        []GroupMember // orders without a server, which new ones with the new settings replace
-	monthly        fleet.Price   // of the whole group; zero if no price needs a yes
+	monthly        fleet.Price   // of the whole pool; zero if no price needs confirmation
 	alreadyLeaving []GroupMember
 	purchase       *Purchase // its next server, if the change orders one or chooses another type or location
 	detached       []DetachedMember

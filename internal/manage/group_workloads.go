@@ -22,17 +22,8 @@ func (m *Manager) readWorkloads(ctx context.Context, p *groupPlan) {
 	if p.snapshot != nil {
 		return
 	}
-	if p.snapshot = new(kube.DrainSnapshot); p.cluster.BootstrappedAt.IsZero() {
-		return
-	}
-	k, err := m.OpenWorkloads(ctx, p.cluster.ID)
-	if p.snapshotErr = err; err != nil {
-		return
-	}
-	defer k.Close()
-	snapshot, err := k.DrainSnapshot(ctx)
-	if p.snapshotErr = err; err == nil {
-		p.snapshot = snapshot
+	if p.snapshot, p.snapshotErr = m.Workloads().DrainSnapshot(ctx, p.cluster); p.snapshotErr != nil {
+		p.snapshot = &kube.DrainSnapshot{}
 	}
 }
 
@@ -58,8 +49,8 @@ func (m *Manager) removeSurplus(ctx context.Context, p *groupPlan, n int) error 
 	return nil
 }
 
-// leastMissed prefers a member that no volume needs. Next come those without a working node, whose pods can move, that
-// await a roll, of a former type, in the fullest location, and the newest.
+// leastMissed prefers a member that no volume needs. Ties go to a member that has no working node, then to one whose
+// pods can move, that awaits a roll, has a former type, is in the fullest location, or is the newest.
 func (p *groupPlan) leastMissed() GroupMember {
 	inLocation, impacts := map[string]int{}, map[string]kube.Impact{}
 	gone := hostnames(slices.Concat(p.removed, p.alreadyLeaving))
@@ -122,7 +113,7 @@ func (m *Manager) assessRemovals(ctx context.Context, p *groupPlan) {
 	}
 }
 
-// dataAtRisk returns the members whose removal deletes or strands volumes, and the claims of these.
+// dataAtRisk returns the members whose removal deletes or strands volumes, and the affected claims.
 func (p *groupPlan) dataAtRisk() (members, claims []string) {
 	for _, m := range slices.Concat(p.removed, p.rolled) {
 		if own := p.impacts[m.ID].Claims(); len(own) > 0 {

@@ -22,8 +22,7 @@ type Hooks interface {
 	PrepareRoles(ctx context.Context, c fleet.Cluster)
 	// WithApproval calls do unless the change lacks an approval; see operation.Runner.WithApproval.
 	WithApproval(ctx context.Context, actor, clusterID, action, what, loss string, do func(context.Context) error) error
-	// OpenWorkloads connects to the Kubernetes API of a bootstrapped cluster.
-	OpenWorkloads(ctx context.Context, clusterID string) (Workloads, error)
+	Workloads() Workloads
 	// CheckPurchase refuses a Cloud server that could not join its cluster.
 	CheckPurchase(ctx context.Context, p Purchase) error
 	// PreviewAddon renders an add-on, and returns the objects and notes of its plan. It changes nothing.

@@ -73,7 +73,7 @@ func (m *Manager) leftoversOf(ctx context.Context, a fleet.Account) (items []cli
 	if err != nil {
 		return nil, err
 	}
-	resources, err := p.orphanedResources(ctx, m.OpenWorkloads)
+	resources, err := p.orphanedResources(ctx, m.Workloads())
 	if err != nil {
 		return nil, err
 	}

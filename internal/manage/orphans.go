@@ -17,13 +17,13 @@ import (
 )
 
 // orphanedResources lists the project's resources, other than servers, that no cluster is known to use.
-func (p *Project) orphanedResources(ctx context.Context, open OpenWorkloadsFunc) (items []client.Leftover, err error) {
+func (p *Project) orphanedResources(ctx context.Context, w Workloads) (items []client.Leftover, err error) {
 	ctx = rights.Unscoped(ctx) // other clusters may use a resource
 	resources, err := p.Driver.Resources(ctx)
 	if err != nil {
 		return nil, err
 	}
-	use, err := p.loadUseAndClaims(ctx, open, resources)
+	use, err := p.loadUseAndClaims(ctx, w, resources)
 	for _, r := range lists.Filter(resources, use.isOrphaned) {
 		item := resourceLeftover(p.Account, r)
 		if doubt := use.claims.describeDoubt(r); doubt != "" {
@@ -34,10 +34,10 @@ func (p *Project) orphanedResources(ctx context.Context, open OpenWorkloadsFunc)
 	return items, err
 }
 
-func (p *Project) loadUseAndClaims(ctx context.Context, open OpenWorkloadsFunc, all []provider.Resource) (resourceUse, error) {
+func (p *Project) loadUseAndClaims(ctx context.Context, w Workloads, all []provider.Resource) (resourceUse, error) {
 	use, err := p.loadResourceUse(ctx, "")
 	if err == nil {
-		use.claims, err = p.readVolumeClaims(ctx, open, "", all, use.isOrphaned)
+		use.claims, err = p.readVolumeClaims(ctx, w, "", all, use.isOrphaned)
 	}
 	return use, err
 }

@@ -18,13 +18,13 @@ type TeardownRequest struct {
 	Volumes    bool
 	Kubernetes kube.CloudResources // as read before the servers were deleted
 	Deleted    map[string]bool     // the provider IDs of the cluster's servers that are or will be deleted
-	Open       OpenWorkloadsFunc   // for the other clusters, which may claim a volume too
+	Others     Workloads           // other clusters may claim a volume too
 }
 
 // Teardown sorts a project's resources for the destruction of a cluster.
 type Teardown struct {
 	Delete []provider.Resource // a network follows its load balancers
-	Stays  []provider.Resource // the cluster's other resources, and those that only it uses
+	Stays  []provider.Resource // the cluster's other resources, and any that are orphaned without it
 }
 
 // PlanTeardown reads the project's resources. It changes nothing.
@@ -45,7 +45,7 @@ func (p *Project) PlanTeardown(ctx context.Context, req TeardownRequest) (Teardo
 		return Teardown{}, err
 	}
 	isDoomed := func(r provider.Resource) bool { return req.Volumes && t.isOfCluster(r) }
-	if t.use.claims, err = p.readVolumeClaims(ctx, req.Open, req.ClusterID, resources, isDoomed); err != nil {
+	if t.use.claims, err = p.readVolumeClaims(ctx, req.Others, req.ClusterID, resources, isDoomed); err != nil {
 		return Teardown{}, err
 	}
 	for _, r := range resources {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/base/panics"
@@ -14,26 +13,22 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// Workloads reads what runs in a cluster. A kube.Cluster implements it.
+// Workloads reads what runs in clusters; see operation.Workloads.
 type Workloads interface {
-	DrainSnapshot(context.Context) (*kube.DrainSnapshot, error)
-	CloudResources(context.Context) (kube.CloudResources, error)
-	Close()
+	DrainSnapshot(context.Context, fleet.Cluster) (*kube.DrainSnapshot, error)
+	CloudVolumes(context.Context, fleet.Cluster) (ids []string, err error)
 }
-
-// OpenWorkloadsFunc is the type of Hooks.OpenWorkloads.
-type OpenWorkloadsFunc func(ctx context.Context, clusterID string) (Workloads, error)
 
 // volumeClaims holds which Cloud volumes the clusters' PersistentVolumes name.
 type volumeClaims struct {
 	claimant map[string]fleet.Cluster // by the volume's ID
-	silent   []string                 // sorted names of the clusters that did not answer
+	silent   []string                 // sorted names of the clusters that are unreachable
 }
 
-// readVolumeClaims asks the clusters that could use the project's volumes, except one, if one of the resources is a volume
-// that matters.
+// readVolumeClaims queries all running clusters but the one with the ID except. It queries none unless a volume among the
+// resources matters.
 func (p *Project) readVolumeClaims(
-	ctx context.Context, open OpenWorkloadsFunc, except string, resources []provider.Resource, matters func(provider.Resource) bool,
+	ctx context.Context, w Workloads, except string, resources []provider.Resource, matters func(provider.Resource) bool,
 ) (volumeClaims, error) {
 	claims := volumeClaims{claimant: map[string]fleet.Cluster{}}
 	if !slices.ContainsFunc(resources, func(r provider.Resource) bool { return r.Kind == provider.Volume && matters(r) }) {
@@ -65,7 +60,7 @@ func (p *Project) readVolumeClaims(
 			continue
 		}
 		readers.Go(func() {
-			volumes, err := cloudVolumesOf(ctx, open, c)
+			volumes, err := w.CloudVolumes(ctx, c)
 			mu.Lock()
 			defer mu.Unlock()
 			for _, id := range volumes {
@@ -79,21 +74,6 @@ func (p *Project) readVolumeClaims(
 	readers.Wait()
 	slices.Sort(claims.silent)
 	return claims, ctx.Err()
-}
-
-// claimsTimeout keeps a cluster that is down from using up the time of a step in another.
-const claimsTimeout = 4 * time.Second
-
-func cloudVolumesOf(ctx context.Context, open OpenWorkloadsFunc, c fleet.Cluster) ([]string, error) {
-	ctx, cancel := context.WithTimeout(ctx, claimsTimeout)
-	defer cancel()
-	k, err := open(ctx, c.ID)
-	if err != nil {
-		return nil, err
-	}
-	defer k.Close()
-	found, err := k.CloudResources(ctx)
-	return found.Volumes, err
 }
 
 // claimantOf returns the cluster that names a resource in a PersistentVolume, or the zero value.

@@ -45,7 +45,7 @@ func ConfirmedUnreachable(run *workflow.Run) (names []string, err error) {
 }
 
 // buildConfirmation returns a running operation's question, and records the losses and the unreachable nodes that it names.
-// After an answer it keeps those that the user saw.
+// After an answer it keeps what the user saw.
 func buildConfirmation(
 	ctx context.Context, run *workflow.Run, req Request, build func(context.Context, Request) (fleet.Question, error),
 ) (fleet.Question, error) {

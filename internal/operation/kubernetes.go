@@ -98,19 +98,6 @@ func (r *Runner) Kubernetes(ctx context.Context, clusterID string) (*kube.Cluste
 	return kube.Open(config, r.ClientDialer(), r.Prober.Timeout(probe.Series), fallbacks...)
 }
 
-// DrainSnapshot reads what the stop of any node is assessed by. A cluster that was never bootstrapped has no workloads.
-func DrainSnapshot(ctx context.Context, r *Runner, c fleet.Cluster) (*kube.DrainSnapshot, error) {
-	if c.BootstrappedAt.IsZero() {
-		return &kube.DrainSnapshot{}, nil
-	}
-	k, err := r.Kubernetes(ctx, c.ID)
-	if err != nil {
-		return nil, err
-	}
-	defer k.Close()
-	return k.DrainSnapshot(ctx)
-}
-
 // QueryKubernetes calls do with a cluster's API, within the time limit of a query.
 func QueryKubernetes(ctx context.Context, r *Runner, clusterID string, do func(context.Context, *kube.Cluster) error) error {
 	return r.Prober.Query(ctx, func(ctx context.Context) error {

@@ -147,7 +147,8 @@ func (s *Store) MarkCallsExhausted(ctx context.Context, account, group string, u
 // SetCallsRestoredAt corrects the count of a refilling group: all its calls are available again at the given time.
 func (s *Store) SetCallsRestoredAt(ctx context.Context, account, group string, at time.Time) error {
 	return s.write(ctx, "correct the rate limit for "+group, func(t *tx) error {
-		_, err := t.ExecContext(ctx, `UPDATE budgets SET full_at = $3 WHERE account_id = $1 AND endpoints = $2`, account, group, toMicros(at))
+		_, err := t.ExecContext(ctx, `UPDATE budgets SET full_at = $3 WHERE account_id = $1 AND endpoints = $2`,
+			account, group, toMicros(at))
 		return err
 	})
 }

@@ -83,7 +83,8 @@ func (d *diagnosis) describeFaults(faults []fleet.Fault) Cause {
 	case detail.Code == fleet.LinkDown:
 		c.Kind, c.Code, c.Impact, c.Since = KindPrivateLink, Degraded, "is degraded", first.Since
 		c.Fact, c.Remedies = namesHave(nodes)+" been cut off from "+detail.Name, d.remediesOfHint(first)
-		c.Meaning = "Kubernetes still schedules pods there, but they reach no other node. Check the attachment at Hetzner, and the firewalls."
+		c.Meaning = "Kubernetes still schedules pods there, but they reach no other node. " +
+			"Check the attachment at Hetzner, and the firewalls."
 	case detail.Code == fleet.ControllerDown:
 		c.Kind, c.Code, c.Impact = KindController, Degraded, "is degraded"
 		c.Fact, c.Remedies = detail.Name+" does not stay up on "+listNames(nodes), lists.Map(first.Hint.Remedies, labelRemedy)

@@ -64,19 +64,13 @@ func (h testMessageHooks) SendTestMessage(ctx context.Context, n fleet.Notifier)
 // WithoutVolumes makes a cluster that does not run report that it has no local volumes.
 type WithoutVolumes struct{ manage.Hooks }
 
-// OpenWorkloads implements manage.Hooks.
-func (WithoutVolumes) OpenWorkloads(context.Context, string) (manage.Workloads, error) {
-	return emptyCluster{}, nil
-}
+// Workloads implements manage.Hooks.
+func (WithoutVolumes) Workloads() manage.Workloads { return noWorkloads{} }
 
-type emptyCluster struct{}
+type noWorkloads struct{}
 
-func (emptyCluster) Close() {}
-
-func (emptyCluster) DrainSnapshot(context.Context) (*kube.DrainSnapshot, error) {
+func (noWorkloads) DrainSnapshot(context.Context, fleet.Cluster) (*kube.DrainSnapshot, error) {
 	return &kube.DrainSnapshot{}, nil
 }
 
-func (emptyCluster) CloudResources(context.Context) (kube.CloudResources, error) {
-	return kube.CloudResources{}, nil
-}
+func (noWorkloads) CloudVolumes(context.Context, fleet.Cluster) ([]string, error) { return nil, nil }

@@ -173,7 +173,7 @@ func (o *Operations) assessRemoval(ctx context.Context, s fleet.Server) (kube.Im
 	if err != nil {
 		return kube.Impact{}, err
 	}
-	snapshot, err := operation.DrainSnapshot(ctx, o.Runner, c)
+	snapshot, err := operation.Workloads{Runner: o.Runner}.DrainSnapshot(ctx, c)
 	if err != nil {
 		return kube.Impact{}, err
 	}

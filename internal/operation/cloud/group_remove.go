@@ -113,7 +113,7 @@ func (o *Operations) continueRemovals(ctx context.Context, f groupFacts) (hold f
 	return hold, nil
 }
 
-// startRemoval destroys a server. The yes of a second person, where one is needed, was given when the removal was saved.
+// startRemoval destroys a server. Any approval was given when the removal was saved.
 func (o *Operations) startRemoval(ctx context.Context, removal fleet.GroupRemoval, serverID string, s fleet.Server) error {
 	options := verb.DestroyOptions{Confirmation: verb.Confirmation{Yes: true}}
 	switch {
@@ -144,7 +144,7 @@ func (o *Operations) startRemoval(ctx context.Context, removal fleet.GroupRemova
 	return err
 }
 
-// wasGivenUp reports whether a person has answered a removal's question with give-up.
+// wasGivenUp reports whether a user has answered a removal's question with give-up.
 func wasGivenUp(op fleet.Operation) bool {
 	return op.State == fleet.Failed && (op.Cause.Code == fleet.CodePods || op.Cause.Code == fleet.CodeWorkloads)
 }

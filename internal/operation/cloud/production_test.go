@@ -1,7 +1,9 @@
 package cloud_test
 
 import (
+	"context"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"testing"
@@ -13,11 +15,13 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/lists"
+	"github.com/talos-manager/talos-manager/internal/base/wait"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/manage/managetest"
 	"github.com/talos-manager/talos-manager/internal/operation/health"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
 	"github.com/talos-manager/talos-manager/internal/simulator/hetzner"
 )
@@ -98,6 +102,13 @@ func TestAClaimedVolumeIsNoOrphanAndOutlivesAnotherCluster(t *testing.T) {
 		if s.LogContains(t, op.ID, "stranger") {
 			t.Error("down names a resource that is not of its cluster")
 		}
+
+		s.Ops.Prober.Timeouts = probe.NewTimeouts(10 * time.Second)
+		s.Ops.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			wait.Sleep(ctx, 5*time.Second) // a slow link, which the setting allows for
+			return s.Dial(ctx, network, addr)
+		}
+		s.wantOrphans("stranger")
 	})
 }
 

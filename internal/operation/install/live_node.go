@@ -42,7 +42,7 @@ func (o *Operations) checkNoLiveNode(ctx context.Context, s fleet.Server) error 
 	return o.checkInstallable(s)
 }
 
-// hasJoined probes whether a server whose install has stopped runs as a node after all. If Talos is silent, Kubernetes decides.
+// hasJoined probes whether a server whose install has stopped runs as a node after all. If Talos is unreachable, Kubernetes decides.
 func (o *Operations) hasJoined(ctx context.Context, s fleet.Server) fleet.ProbeResult {
 	if o.RunsAsNode(ctx, s) {
 		return fleet.ProbeYes

@@ -136,16 +136,16 @@ func (o *Operations) compareConfigs(ctx context.Context, run *workflow.Run, req 
 	if err != nil {
 		return err
 	}
-	restartsController := restartsController(req.Request, plan)
-	if restartsController {
+	needsTrial := restartsController(req.Request, plan)
+	if needsTrial {
 		if err := o.checkConfigBrokeNoController(ctx, req); err != nil {
 			return err
 		}
 	}
 	return applyKey.Set(ctx, run, applyState{
-		RestartsController: restartsController || state.RestartsController,
-		Reboots:            plan.reboots, ComparedHash: plan.WantedHash(), Summary: plan.summary(), Services: plan.Prediction.Services,
+		Reboots: plan.reboots, ComparedHash: plan.WantedHash(), Summary: plan.summary(), Services: plan.Prediction.Services,
 		Components: state.Components, Manifests: state.Manifests, WasUnhealthy: req.Server.State != fleet.Ready,
+		RestartsController: needsTrial || state.RestartsController,
 	})
 }
 

@@ -11,6 +11,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/remote/kube"
 )
 
+func (o *Operations) workloads() operation.Workloads { return operation.Workloads{Runner: o.Runner} }
+
 // stopOf returns what an operation does to its node. Only its plan knows whether an encryption deletes data.
 func stopOf(req operation.Request) kube.Stop {
 	stop := kube.Stop{Node: req.Server.Hostname(), Fate: kube.Restarts}
@@ -94,7 +96,7 @@ func (o *Operations) previewClaims(ctx context.Context, req operation.Request, s
 	return req.Warn(impact.DescribeClaims()...)
 }
 
-// addPodPreviews appends the result of previewPods to each node of a roll-out that will go down.
+// addPodPreviews appends the result of previewPods to each node of a rollout that will go down.
 func (o *Operations) addPodPreviews(ctx context.Context, req operation.Request, due []rollout.PlannedNode) error {
 	if err := o.checkNodeNames(ctx, due); err != nil {
 		return err
@@ -109,7 +111,7 @@ func (o *Operations) addPodPreviews(ctx context.Context, req operation.Request, 
 		default:
 			if snapshot == nil {
 				var err error
-				if snapshot, err = operation.DrainSnapshot(ctx, o.Runner, req.Cluster); err != nil {
+				if snapshot, err = o.workloads().DrainSnapshot(ctx, req.Cluster); err != nil {
 					return wrapPodListError(p.Request, err)
 				}
 			}

@@ -32,8 +32,8 @@ func checkMayDeleteVolumes(ctx context.Context, _ fleet.Operation, input []byte)
 	return rights.Check(ctx, rights.Level{Role: rights.Administrator})
 }
 
-// readKubernetesOnce repeats a missed query, but does not wait for the API, because a broken cluster must be removable too. It skips a cluster
-// without control planes: another customer may have the endpoint's address by now.
+// readKubernetesOnce repeats a missed query, but does not wait for the API, because a broken cluster must be removable too.
+// It skips a cluster without control planes: another customer may have the endpoint's address by now.
 func (o *Operations) readKubernetesOnce(
 	ctx context.Context, c fleet.Cluster, read func(context.Context, *kube.Cluster) error,
 ) error {
@@ -95,8 +95,7 @@ func (o *Operations) planTeardown(
 	}
 	return p.PlanTeardown(ctx, manage.TeardownRequest{
 		ClusterID: req.Cluster.ID, Balancers: req.Options.DeleteLoadBalancers, Volumes: req.Options.DeleteVolumes,
-		Kubernetes: d.Kubernetes, Deleted: deleted,
-		Open: func(ctx context.Context, id string) (manage.Workloads, error) { return o.Kubernetes(ctx, id) },
+		Kubernetes: d.Kubernetes, Deleted: deleted, Others: o.workloads(),
 	})
 }
 

@@ -130,7 +130,7 @@ func (o *Operations) findUnknownServers(ctx context.Context, c fleet.Cluster) (a
 }
 
 // findStrayCandidates returns the unassigned servers that were nodes, or are named like the cluster's ordered servers,
-// or that Kubernetes lists. Kubernetes may also list nodes that have no record. listed has the names of those that it lists.
+// or that Kubernetes lists. Kubernetes may also list nodes that have no record. listed has the names that it knows.
 func (o *Operations) findStrayCandidates(
 	ctx context.Context, c fleet.Cluster,
 ) (candidates []fleet.Server, listed map[string]bool, err error) {

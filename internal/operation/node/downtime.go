@@ -89,12 +89,12 @@ type downtimeState struct {
 
 const downtimeKey = workflow.Key[downtimeState](operation.ShutdownKey)
 
-// clearDowntime returns the edits for a retry that drains the node anew, and those that clear other keys.
+// clearDowntime returns the edits for a retry that drains the node again. They also clear the other keys.
 func clearDowntime(other ...interface{ Cleared() workflow.Edit }) []workflow.Edit {
 	return append(workflow.Clear(downtimeKey, stuckPodsKey, drainedKey, lossKey), workflow.Clear(other...)...)
 }
 
-// askAboutBlockedPods asks a person about pods that can never be evicted, and about losses that are not confirmed, before
+// askAboutBlockedPods asks the user about pods that can never be evicted, and about losses that are not confirmed, before
 // anything is changed.
 func (o *Operations) askAboutBlockedPods(ctx context.Context, run *workflow.Run, req operation.Request) error {
 	if !needsDrain(req) {

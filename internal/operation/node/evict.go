@@ -157,7 +157,7 @@ func (o *Operations) evictPods(ctx context.Context, run *workflow.Run, req opera
 	})
 }
 
-// isOff asks the provider only about a server whose Talos is silent, because a drain asks again and again.
+// isOff asks the provider only about a server whose Talos API is unreachable, because a drain polls.
 func (o *Operations) isOff(ctx context.Context, s fleet.Server) bool {
 	return o.Prober.Talos(ctx, s).Err != nil && operation.IsConfirmedOff(ctx, o.Runner, s)
 }
@@ -165,7 +165,7 @@ func (o *Operations) isOff(ctx context.Context, s fleet.Server) bool {
 // drainedKey holds kube.Stop.Drained.
 const drainedKey workflow.Key[[]types.UID] = "drained pods"
 
-// assessDrain assesses the pods that are left, and remembers those that the drain began with.
+// assessDrain assesses the pods that are left, and records the pods that the drain began with.
 func assessDrain(ctx context.Context, run *workflow.Run, req operation.Request, k *kube.Cluster) (impact kube.Impact, err error) {
 	stop := stopOf(req)
 	if stop.Drained, err = drainedKey.Get(run); err != nil {

@@ -26,14 +26,14 @@ const (
 // still wait for their budgets.
 type stuckPodsState struct {
 	Undecided []string  `json:"stuck,omitempty"` // stuck pods that wait for a decision
-	AskAt     time.Time `json:"askAt,omitzero"`  // when to ask a person about them
+	AskAt     time.Time `json:"askAt,omitzero"`  // when to ask the user about them
 	Asked     bool      `json:"asked,omitempty"`
 	Staying   []string  `json:"stay,omitempty"` // pods that stay until the node stops
 }
 
 const stuckPodsKey workflow.Key[stuckPodsState] = "stuck pods"
 
-// handleStuckPods waits for pods that cannot be evicted, then asks a person what to do. The wait restarts whenever one of them
+// handleStuckPods waits for pods that cannot be evicted, then asks the user what to do. The wait restarts whenever one of them
 // leaves. A nil result means that the remaining pods stay until the node stops.
 func (o *Operations) handleStuckPods(ctx context.Context, run *workflow.Run, req operation.Request, stuck []kube.DrainPod) error {
 	state, err := stuckPodsKey.Get(run)

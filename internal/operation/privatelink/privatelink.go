@@ -29,7 +29,7 @@ func UsesPrivateAddress(s fleet.Server, nodeIPs []string) bool {
 }
 
 // Check reports for each node, by server ID, whether its link works. The nodes must answer the manager, and use their
-// private addresses. It makes one call for each node, and more only for those that fail.
+// private addresses. It makes one call for each node, and more only after a failure.
 func Check(ctx context.Context, r *operation.Runner, c fleet.Cluster, nodes []fleet.Server) map[string]fleet.ProbeResult {
 	works := map[string]fleet.ProbeResult{}
 	planes := lists.Filter(nodes, isControlPlane)

@@ -28,7 +28,7 @@ type Stop struct {
 	Node string
 	Fate Fate
 	Gone []string // other nodes that leave in the same change
-	// Successors has the nodes that are replaced by a like one. The value is true if that is in the same location.
+	// Successors has the nodes that a similar node replaces. The value is true if the location stays the same.
 	Successors map[string]bool
 	// Drained, if it is not nil, has the pods that the drain began with. Others have come despite the cordon.
 	Drained []types.UID
@@ -262,7 +262,7 @@ func Losses(claims, workloads []string) (all []string) {
 	return all
 }
 
-// Losses returns those of the Claims and the StoppedWorkloads.
+// Losses returns the Claims and the StoppedWorkloads in that form.
 func (i Impact) Losses() []string { return Losses(i.Claims(), i.StoppedWorkloads()) }
 
 // StoppedWorkloads returns the workloads that cannot run without the node, as "namespace/name".

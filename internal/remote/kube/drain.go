@@ -25,13 +25,13 @@ type DrainPod struct {
 	SkipReason      string    // why it cannot move to another node; "" if it can
 	BlockReason     string    // why it must not be evicted or stop now; "" if it may
 	Budget          string    // the disruption budget that blocks it, or that its stop counts against
-	Permanent       bool      // it stays blocked until a person intervenes
+	Permanent       bool      // it stays blocked until a user intervenes
 	LacksRoom       bool      // it is evicted, but its successor may stay Pending
 
 	pod     *corev1.Pod
 	budgets []*budget
-	// evictsLast is set if the pod cannot move, but is evicted after those that can. Only an eviction keeps two nodes that
-	// stop together from spending the same budget.
+	// evictsLast is set if the pod cannot move, but is still evicted, after all others. Only an eviction keeps two nodes
+	// that stop together from using the same allowed disruption.
 	evictsLast bool
 }
 

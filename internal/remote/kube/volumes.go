@@ -7,6 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/component-helpers/scheduling/corev1/nodeaffinity"
+	"k8s.io/component-helpers/storage/ephemeral"
 )
 
 const (
@@ -65,7 +66,7 @@ func (v *boundVolume) liesOn(n *corev1.Node) bool {
 	return isPath && v.isReachableFrom(n)
 }
 
-// claimsOf returns the pod's claims as "namespace/name", without those that are deleted with it.
+// claimsOf returns the pod's claims as "namespace/name", without ephemeral ones.
 func claimsOf(p *corev1.Pod) (all []string) {
 	for _, v := range p.Spec.Volumes {
 		if v.PersistentVolumeClaim != nil {
@@ -80,7 +81,7 @@ func (c *Cluster) volumesOf(ctx context.Context, pods []corev1.Pod) (volumeIndex
 	volumes := volumeIndex{}
 	for _, p := range pods {
 		for _, v := range p.Spec.Volumes {
-			name := p.Name + "-" + v.Name // of an ephemeral volume
+			name := ephemeral.VolumeClaimName(&p, &v)
 			if v.PersistentVolumeClaim != nil {
 				name = v.PersistentVolumeClaim.ClaimName
 			}

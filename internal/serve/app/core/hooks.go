@@ -33,9 +33,7 @@ func (h hooks) RunsConfiguredTalos(ctx context.Context, s fleet.Server) fleet.Pr
 	return operation.RunsConfiguredTalos(ctx, h.Operations.Runner, s)
 }
 
-func (h hooks) OpenWorkloads(ctx context.Context, clusterID string) (manage.Workloads, error) {
-	return h.Operations.Kubernetes(ctx, clusterID)
-}
+func (h hooks) Workloads() manage.Workloads { return operation.Workloads{Runner: h.Operations.Runner} }
 
 func (h hooks) SendTestMessage(ctx context.Context, n fleet.Notifier) error {
 	return h.sender.Send(ctx, n, notify.Message{Test: true})

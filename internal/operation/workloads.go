@@ -1,0 +1,41 @@
+package operation
+
+import (
+	"context"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/operation/probe"
+	"github.com/talos-manager/talos-manager/internal/remote/kube"
+)
+
+// Workloads reads what runs in clusters. It implements manage.Workloads.
+type Workloads struct{ Runner *Runner }
+
+var _ manage.Workloads = Workloads{}
+
+// DrainSnapshot reads the state that assesses the stop of any node. It is empty if the cluster was never bootstrapped.
+func (w Workloads) DrainSnapshot(ctx context.Context, c fleet.Cluster) (*kube.DrainSnapshot, error) {
+	if c.BootstrappedAt.IsZero() {
+		return &kube.DrainSnapshot{}, nil
+	}
+	k, err := w.Runner.Kubernetes(ctx, c.ID)
+	if err != nil {
+		return nil, err
+	}
+	defer k.Close()
+	return k.DrainSnapshot(ctx)
+}
+
+// CloudVolumes returns the IDs of the Cloud volumes that a cluster's PersistentVolumes name. It gives up quickly, so that
+// a cluster that is down does not use up the time of a step in another.
+func (w Workloads) CloudVolumes(ctx context.Context, c fleet.Cluster) (ids []string, err error) {
+	err = probe.RetryMissed(ctx, func() error {
+		return QueryKubernetes(ctx, w.Runner, c.ID, func(ctx context.Context, k *kube.Cluster) error {
+			found, err := k.CloudResources(ctx)
+			ids = found.Volumes
+			return err
+		})
+	})
+	return ids, err
+}
