@@ -31,11 +31,11 @@ func IsMissingRoute(err error) bool {
 // IsUnknownRoute is like IsMissingRoute, but false if the route exists and something that the request names does not.
 func IsUnknownRoute(err error) bool {
 	e, ok := errors.AsType[*client.Error](err)
-	return ok && (e.Status == http.StatusMethodNotAllowed || strings.HasPrefix(e.Message, unknownRoute))
+	return ok && (e.Status == http.StatusMethodNotAllowed || pointsToRouteList(e))
 }
 
-// unknownRoute begins the message of every release for a path that it does not serve.
-const unknownRoute = "there is no route "
+// pointsToRouteList matches the error of every release for a path that it does not serve.
+func pointsToRouteList(e *client.Error) bool { return strings.HasPrefix(e.Hint, "/openapi.json") }
 
 // ErrNotLoggedIn marks the errors with which the manager, not a provider, has rejected credentials.
 var ErrNotLoggedIn = errors.New("not logged in")
@@ -89,7 +89,7 @@ func HintOf(err error) string {
 		return u.Hint
 	}
 	if e, ok := errors.AsType[*client.Error](err); ok {
-		if strings.HasPrefix(e.Hint, "/openapi.json") { // that hint is for API clients
+		if pointsToRouteList(e) { // that hint is for API clients
 			return ""
 		}
 		return e.Hint

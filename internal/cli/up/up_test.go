@@ -39,7 +39,7 @@ func TestOnlyAnUnknownRouteMeansThatTheManagerIsTooOld(t *testing.T) {
 		err    client.Error
 		tooOld bool
 	}{
-		{client.Error{Status: http.StatusNotFound, Message: "there is no route /api/v1/orders/quote"}, true},
+		{client.Error{Status: http.StatusNotFound, Hint: "/openapi.json lists them"}, true},
 		{client.Error{Status: http.StatusMethodNotAllowed}, true},
 		{client.Error{Status: http.StatusNotFound, Message: `no account "other"`}, false},
 	} {
