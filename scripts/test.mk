@@ -72,8 +72,9 @@ lint: costly packages
 qemu: costly machine-parts
 	$(run) -session qemu $(test_flags) -parallel 1
 
+# Each run polls at a fast pace, whether or not it makes progress. Beside QEMU, more than two can starve each other.
 lifecycle: costly tools
-	$(run) lifecycle $(test_flags) -cpu 2
+	$(run) lifecycle $(test_flags) -cpu 2 -parallel 2
 
 # Many of these tests wait for half of their time.
 general: costly tools
