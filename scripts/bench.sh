@@ -4,7 +4,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-packages=(./internal/cli/demo ./internal/serve/logs ./internal/store ./internal/workflow ./internal/serve/web ./internal/machineconfig ./internal/machineconfig/schema ./internal/serve/bootconfig ./internal/manage/patches ./internal/manage ./internal/remote/rescue ./internal/operation/rollout ./internal/image/installer)
+packages=(./internal/cli/demo ./internal/serve/logs ./internal/store ./internal/workflow ./internal/serve/web ./internal/machineconfig ./internal/machineconfig/schema ./internal/serve/bootconfig ./internal/manage/patches ./internal/manage ./internal/operation/gitops ./internal/remote/rescue ./internal/operation/rollout ./internal/image/installer)
 name=${1:-}
 case $name in
 '') pattern=. ;;

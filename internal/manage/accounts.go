@@ -54,10 +54,10 @@ func (m *Manager) checkDuplicateCredentials(ctx context.Context, a fleet.Account
 	if err != nil {
 		return err
 	}
-	return checkCredentialsUnique(a, slices.Values(all))
+	return CheckCredentialsUnique(a, slices.Values(all))
 }
 
-func checkCredentialsUnique(a fleet.Account, all iter.Seq[fleet.Account]) error {
+func CheckCredentialsUnique(a fleet.Account, all iter.Seq[fleet.Account]) error {
 	for other := range all {
 		if other.Name != a.Name && other.Provider == a.Provider && other.Token == a.Token && other.User == a.User {
 			return fleet.Errorf(fleet.Conflict, "account %s has the same credentials as account %s", a.Name, other.Name).

@@ -10,6 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/field"
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
+	"github.com/talos-manager/talos-manager/internal/manage/cloudproject"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -64,12 +65,12 @@ func (m *Manager) checkNameAndAddressFree(ctx context.Context, s fleet.Server, a
 		switch {
 		case other.ID == s.ID:
 		case !rights.ScopeOf(ctx).Contains(other.Assignment.ClusterID):
-			if hasSSHAddress(other, addr) {
+			if HasSSHAddress(other, addr) {
 				return fleet.Errorf(fleet.Conflict, "a server outside your clusters already has the address %s", addr.Addr()).WithHint("check the address")
 			}
 		case other.Name == s.Name:
 			return fleet.Errorf(fleet.Conflict, "server %s already exists, at %s", other.Name, cmp.Or(other.Address(), "no address")).WithHint("choose another name")
-		case hasSSHAddress(other, addr):
+		case HasSSHAddress(other, addr):
 			return fleet.Errorf(fleet.Conflict, "server %s already has the address %s", other.Name, addr.Addr()).
 				WithHint("inspect it: %s", fleet.Command("server show", other.Ref()))
 		}
@@ -77,8 +78,8 @@ func (m *Manager) checkNameAndAddressFree(ctx context.Context, s fleet.Server, a
 	return nil
 }
 
-// hasSSHAddress reports whether addr belongs to s. The port counts only for a manually added server on a loopback address.
-func hasSSHAddress(s fleet.Server, addr netip.AddrPort) bool {
+// HasSSHAddress reports whether addr belongs to s. The port counts only for a manually added server on a loopback address.
+func HasSSHAddress(s fleet.Server, addr netip.AddrPort) bool {
 	if s.Provider == fleet.Manual && addr.Addr().IsLoopback() {
 		return s.ProviderID == addr.String()
 	}
@@ -164,7 +165,7 @@ func (m *Manager) RemoveServer(ctx context.Context, actor, ref string) error {
 	if err != nil {
 		return err
 	}
-	order, err := OrderOfServer(ctx, m.Store, s)
+	order, err := cloudproject.OrderOfServer(ctx, m.Store, s)
 	if err != nil {
 		return err
 	}
@@ -188,5 +189,5 @@ func (m *Manager) RemoveServer(ctx context.Context, actor, ref string) error {
 
 // ServerHasAddress reports whether ip is a public address of s.
 func ServerHasAddress(s fleet.Server, ip netip.Addr) bool {
-	return hasSSHAddress(s, netip.AddrPortFrom(ip, 22))
+	return HasSSHAddress(s, netip.AddrPortFrom(ip, 22))
 }

@@ -84,20 +84,20 @@ func TestAnAddressIsChangedWhereItDoesNoHarm(t *testing.T) {
 	ok(l.AddServer(t.Context(), "ada", client.NewServer{Name: "db-1", Address: "192.0.2.10"}))(t)
 	ok(l.AddServer(t.Context(), "ada", client.NewServer{Name: "db-2", Address: "192.0.2.12"}))(t)
 	l.AddCluster(t, "home", "db-1")
-	s := ok(l.ChangeServerAddress(t.Context(), "ada", "db-1", client.ServerChange{Address: ptr("2001:db8::7"), HostKey: ptr(hostKey)}))(t)
+	s := ok(l.ChangeServerAddress(t.Context(), "ada", "db-1", client.ServerChange{Address: new("2001:db8::7"), HostKey: new(hostKey)}))(t)
 	if kept := ok(l.Store.Server(t.Context(), "db-1"))(t); kept.Address() != "2001:db8::7" || kept.ProviderID != "[2001:db8::7]:22" || kept.HostKey != hostKey || kept.ID != s.ID || !kept.Assignment.Assigned() {
 		t.Errorf("kept is %+v", kept)
 	}
 	if got := l.LastEvent(t, "server.move"); got != "ada: moved db-1 from 192.0.2.10:22 to [2001:db8::7]:22" {
 		t.Error(got)
 	}
-	ok(l.ChangeServerAddress(t.Context(), "ada", "db-1", client.ServerChange{HostKey: ptr("")}))(t)
+	ok(l.ChangeServerAddress(t.Context(), "ada", "db-1", client.ServerChange{HostKey: new("")}))(t)
 	if kept := ok(l.Store.Server(t.Context(), "db-1"))(t); kept.HostKey != "" || kept.Address() != "2001:db8::7" {
 		t.Errorf("kept is %+v", kept)
 	}
-	_, err := l.ChangeServerAddress(t.Context(), "ada", "db-1", client.ServerChange{Address: ptr("192.0.2.12")})
+	_, err := l.ChangeServerAddress(t.Context(), "ada", "db-1", client.ServerChange{Address: new("192.0.2.12")})
 	assertRefused(t, "another server is there", err, fleet.Conflict, "server db-2 already has the address", "server show db-2")
-	_, err = l.ChangeServerAddress(t.Context(), "ada", "rented", client.ServerChange{Address: ptr("192.0.2.77")})
+	_, err = l.ChangeServerAddress(t.Context(), "ada", "rented", client.ServerChange{Address: new("192.0.2.77")})
 	assertRefused(t, "a rented server", err, fleet.Invalid, "gets its address from hetzner_robot", "server sync")
 }
 
@@ -110,11 +110,11 @@ func TestAServerIsRemovedOnlyIfNothingIsLost(t *testing.T) {
 	assertRefused(t, "it belongs to a cluster", l.RemoveServer(t.Context(), "ada", "db-1"), fleet.Conflict, "belongs to a cluster", "--cluster ''")
 	must(t, l.Store.SetState(t.Context(), s.ID, fleet.Known, fleet.Ready))
 	assertRefused(t, "it is a node", l.RemoveServer(t.Context(), "ada", "db-1"), fleet.Conflict, "is a running node", "talos-manager server leave db-1")
-	ok(l.Assign(t.Context(), "ada", "db-1", client.AssignmentChange{Cluster: ptr("")}))(t)
+	ok(l.Assign(t.Context(), "ada", "db-1", client.AssignmentChange{Cluster: new("")}))(t)
 	op := fleet.Operation{ID: fleet.NewID(), Kind: "server.rescue", ServerID: s.ID, ClusterID: c.ID, State: fleet.Waiting, CreatedAt: s.CreatedAt, UpdatedAt: s.CreatedAt}
 	must(t, l.Store.CreateOperation(t.Context(), op, []byte("{}")))
 	assertRefused(t, "an operation works on it", l.RemoveServer(t.Context(), "ada", "db-1"), fleet.Conflict, "has an active operation", hintInMessage)
-	_, err := l.ChangeServerAddress(t.Context(), "ada", "db-1", client.ServerChange{Address: ptr("192.0.2.77")})
+	_, err := l.ChangeServerAddress(t.Context(), "ada", "db-1", client.ServerChange{Address: new("192.0.2.77")})
 	assertRefused(t, "an operation works on it", err, fleet.Conflict, "has an active operation", "cancel it")
 	assertRefused(t, "a rented server", l.RemoveServer(t.Context(), "ada", "rented"), fleet.Conflict, "still listed by its account", hintInMessage)
 	ok(l.AddServer(t.Context(), "ada", client.NewServer{Name: "db-2", Address: "192.0.2.12"}))(t)

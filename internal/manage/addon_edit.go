@@ -22,7 +22,9 @@ type AddonTarget struct {
 	Cluster   fleet.Cluster // it may not be stored yet
 	AccountID string        // the Cloud project whose token is shared; "" derives it from the cluster
 
-	staged *fleetState // the records as files define them; nil for the stored ones
+	// Accounts and Servers replace the stored ones unless Accounts is nil, because files may define them.
+	Accounts []fleet.Account
+	Servers  []fleet.Server
 }
 
 // AddonRequest is a change to a named add-on.
@@ -219,3 +221,14 @@ func (w addonWrite) auditText() string {
 	}
 	return text
 }
+
+// Fingerprint identifies what the edit writes, and the records that it replaces.
+func (e *AddonEdit) Fingerprint() (text string) {
+	for _, w := range e.writes {
+		text += fmt.Sprintln(w.Name, w.old.Revision, w.Digest, e.TokenWarning)
+	}
+	return text
+}
+
+// Cluster returns the cluster whose add-ons change.
+func (e *AddonEdit) Cluster() fleet.Cluster { return e.target.Cluster }

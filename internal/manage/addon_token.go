@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -64,9 +63,8 @@ func (e *AddonEdit) tokenAccount(ctx context.Context, currentID string) (fleet.A
 			return fleet.Account{}, err
 		}
 	}
-	if st := e.target.staged; st != nil {
-		accounts, servers = slices.Collect(maps.Values(st.accounts)), slices.Collect(maps.Values(st.servers))
-		servers = lists.Filter(servers, func(s fleet.Server) bool { return s.Assignment.ClusterID == c.ID })
+	if t := e.target; t.Accounts != nil {
+		accounts, servers = t.Accounts, lists.Filter(t.Servers, func(s fleet.Server) bool { return s.Assignment.ClusterID == c.ID })
 	}
 	accounts = lists.Filter(accounts, func(a fleet.Account) bool { return a.Provider == fleet.HetznerCloud })
 

@@ -66,7 +66,7 @@ func kubernetesWarnings(c fleet.Cluster, a fleet.Addon) []string {
 
 // firewallWarnings warns if the cloud controller's load balancers cannot reach the nodes.
 func (m *Manager) firewallWarnings(ctx context.Context, c fleet.Cluster, a fleet.Addon) []string {
-	if a.Name != client.AddonCloudController || !isWanted(a) || c.BootstrappedAt.IsZero() {
+	if a.Name != client.AddonCloudController || !IsWanted(a) || c.BootstrappedAt.IsZero() {
 		return nil
 	}
 	record, firewallErr := m.Store.Firewall(ctx, c.ID)
@@ -169,3 +169,6 @@ func (m *Manager) prepareAddon(ctx context.Context, clusterRef string, req Addon
 	}
 	return m.PrepareAddons(ctx, AddonTarget{Cluster: c}, req)
 }
+
+// IsWanted reports whether an add-on belongs in the files.
+func IsWanted(a fleet.Addon) bool { return a.IsManaged() && a.State != fleet.AddonRemoving }

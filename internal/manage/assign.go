@@ -18,7 +18,7 @@ import (
 )
 
 // Assign changes a server's assignment. It fails while the server is being installed. A running node gets the change by an
-// apply or an upgrade; see checkNodeCanChange.
+// apply or an upgrade; see CheckNodeCanChange.
 //
 // Clearing the cluster of a node frees the server for a new install. The machine, its Node object and etcd are not touched, so
 // removing a control plane of a running cluster requires Force.
@@ -49,7 +49,7 @@ func (m *Manager) AssignWithoutProbe(ctx context.Context, actor, ref string, cha
 }
 
 func (m *Manager) assign(ctx context.Context, actor, ref string, change client.AssignmentChange, approved bool) (assigned fleet.Server, err error) {
-	if err := m.checkAssignmentBuildable(ctx, ref, change); err != nil { // calls the image factory, so do it before taking locks
+	if err := m.CheckAssignmentBuildable(ctx, ref, change); err != nil { // calls the image factory, so do it before taking locks
 		return assigned, err
 	}
 	var to patches.ServerChange
@@ -60,7 +60,7 @@ func (m *Manager) assign(ctx context.Context, actor, ref string, change client.A
 			return nil, err
 		}
 		leaves := change.Cluster != nil && *change.Cluster == ""
-		if err := m.checkNotInstalling(ctx, s); err != nil {
+		if err := m.CheckNotInstalling(ctx, s); err != nil {
 			return nil, err
 		}
 		contents := fleet.Contents{}
@@ -73,11 +73,11 @@ func (m *Manager) assign(ctx context.Context, actor, ref string, change client.A
 				return nil, err
 			}
 		}
-		if err := m.checkControlPlaneRemoval(ctx, s, to.After.Assignment, change.Force); err != nil {
+		if err := m.CheckControlPlaneRemoval(ctx, s, to.After.Assignment, change.Force); err != nil {
 			return nil, err
 		}
 		if !approved {
-			if err := m.checkStaysUnderApproval(ctx, s, to.After.Assignment); err != nil {
+			if err := m.CheckStaysUnderApproval(ctx, s, to.After.Assignment); err != nil {
 				return nil, err
 			}
 		}
@@ -86,12 +86,12 @@ func (m *Manager) assign(ctx context.Context, actor, ref string, change client.A
 			if err := writeServerLayer(ctx, e, actor, previous, contents, leaves); err != nil {
 				return err
 			}
-			assigned, err = m.writeAssignment(ctx, e, actor, s, to.After.Assignment)
+			assigned, err = m.WriteAssignment(ctx, e, actor, s, to.After.Assignment)
 			return err
 		}}, nil
 	})
 	if err == nil && assigned.IsNode() {
-		m.recordImageDrift(ctx, store.ServerFilter{IDs: []string{assigned.ID}})
+		m.RecordImageDrift(ctx, store.ServerFilter{IDs: []string{assigned.ID}})
 		assigned, err = m.Store.Server(ctx, assigned.ID)
 	}
 	return assigned, m.SuggestAssignOption(ctx, err, to)
@@ -134,7 +134,7 @@ func writeServerLayer(ctx context.Context, e *store.Edit, actor string, previous
 	return err
 }
 
-func (m *Manager) writeAssignment(ctx context.Context, e *store.Edit, actor string, s fleet.Server, to fleet.Assignment) (fleet.Server, error) {
+func (m *Manager) WriteAssignment(ctx context.Context, e *store.Edit, actor string, s fleet.Server, to fleet.Assignment) (fleet.Server, error) {
 	before := s
 	s, err := e.Assign(ctx, s.ID, to)
 	if err != nil {
@@ -154,7 +154,7 @@ func (m *Manager) writeAssignment(ctx context.Context, e *store.Edit, actor stri
 	return s, e.Audit(ctx, actor, "server.assign", "server", s.ID, describeAssignment(before, s))
 }
 
-func (m *Manager) checkNotInstalling(ctx context.Context, s fleet.Server) error {
+func (m *Manager) CheckNotInstalling(ctx context.Context, s fleet.Server) error {
 	busy, err := m.Store.Operations(ctx, store.OperationFilter{ServerID: s.ID, Kind: verb.Install.Kind, Active: true, Limit: 1})
 	switch {
 	case err != nil:
@@ -166,9 +166,9 @@ func (m *Manager) checkNotInstalling(ctx context.Context, s fleet.Server) error 
 	return nil
 }
 
-// checkControlPlaneRemoval refuses to unassign a control plane of a running cluster. etcd still counts it as a member, so
+// CheckControlPlaneRemoval refuses to unassign a control plane of a running cluster. etcd still counts it as a member, so
 // reusing the machine would endanger the quorum. A broken server counts too: it may have joined before it broke.
-func (m *Manager) checkControlPlaneRemoval(ctx context.Context, s fleet.Server, to fleet.Assignment, force bool) error {
+func (m *Manager) CheckControlPlaneRemoval(ctx context.Context, s fleet.Server, to fleet.Assignment, force bool) error {
 	from := s.Assignment
 	stays := to.ClusterID == from.ClusterID && to.Role == from.Role
 	if force || stays || !from.Assigned() || from.Role != fleet.ControlPlane || !s.IsNode() && s.State != fleet.Broken {
@@ -199,22 +199,22 @@ func describeAssignment(before, s fleet.Server) string {
 
 // newServerChange applies c to the server's assignment and validates the result.
 func newServerChange(records *store.Records, s fleet.Server, c client.AssignmentChange) (to patches.ServerChange, err error) {
-	a, err := applyAssignmentChange(records, s, c)
+	a, err := ApplyAssignmentChange(records, s, c)
 	if err != nil {
 		return to, err
 	}
 	to = patches.ServerChange{Before: s, After: s, Patch: c.Patch, Modernise: c.Modernise}
 	to.After.Assignment = a
-	if err := checkNodeCanChange(s, to.After, records.Clusters[s.Assignment.ClusterID]); err != nil {
+	if err := CheckNodeCanChange(s, to.After, records.Clusters[s.Assignment.ClusterID]); err != nil {
 		return patches.ServerChange{}, err
 	}
-	if err := checkAssignment(s, a, records.Clusters[a.ClusterID]); err != nil {
+	if err := CheckAssignment(s, a, records.Clusters[a.ClusterID]); err != nil {
 		return patches.ServerChange{}, err
 	}
 	return to, nil
 }
 
-func applyAssignmentChange(records *store.Records, s fleet.Server, c client.AssignmentChange) (fleet.Assignment, error) {
+func ApplyAssignmentChange(records *store.Records, s fleet.Server, c client.AssignmentChange) (fleet.Assignment, error) {
 	a := s.Assignment
 	field.Copy(&a, c)
 	for _, text := range []*string{&a.Hostname, &a.PrivateIP, &a.InstallDisk, &a.EphemeralDisk} {
@@ -235,7 +235,7 @@ func applyAssignmentChange(records *store.Records, s fleet.Server, c client.Assi
 		keepDiskNames(s, &a)
 	}
 
-	if err := resolveAssignmentRefs(records, &a, c); err != nil {
+	if err := ResolveAssignmentRefs(records, &a, c); err != nil {
 		return a, err
 	}
 	if a.Role == "" {
@@ -248,8 +248,8 @@ func applyAssignmentChange(records *store.Records, s fleet.Server, c client.Assi
 	return a, nil
 }
 
-// resolveAssignmentRefs looks up the cluster, config and schematic that c names and stores their IDs in a.
-func resolveAssignmentRefs(records *store.Records, a *fleet.Assignment, c client.AssignmentChange) error {
+// ResolveAssignmentRefs looks up the cluster, config and schematic that c names and stores their IDs in a.
+func ResolveAssignmentRefs(records *store.Records, a *fleet.Assignment, c client.AssignmentChange) error {
 	if c.Cluster != nil {
 		cluster, err := records.FindCluster(*c.Cluster)
 		if err != nil {
@@ -274,7 +274,7 @@ func resolveAssignmentRefs(records *store.Records, a *fleet.Assignment, c client
 	return nil
 }
 
-func checkAssignment(s fleet.Server, a fleet.Assignment, c fleet.Cluster) error {
+func CheckAssignment(s fleet.Server, a fleet.Assignment, c fleet.Cluster) error {
 	if !a.Assigned() {
 		return fleet.Errorf(fleet.Invalid, "server %s: no cluster specified", s.Name).WithHint("pass --cluster NAME")
 	}
@@ -285,7 +285,7 @@ func checkAssignment(s fleet.Server, a fleet.Assignment, c fleet.Cluster) error 
 	if err := fleet.CheckName("host", s.Hostname()); err != nil {
 		return fleet.Errorf(fleet.Invalid, "%w", err).WithHint("%s; try %s", fleet.AdviceOf(err), fleet.NodeName(s.Hostname()))
 	}
-	if err := checkPrivateIP(s, a.PrivateIP, c); err != nil {
+	if err := CheckPrivateIP(s, a.PrivateIP, c); err != nil {
 		return err
 	}
 	if err := a.DiskPolicy.Check(); err != nil {
@@ -297,7 +297,7 @@ func checkAssignment(s fleet.Server, a fleet.Assignment, c fleet.Cluster) error 
 	return checkEphemeralDisk(s, a)
 }
 
-func checkPrivateIP(s fleet.Server, address string, c fleet.Cluster) error {
+func CheckPrivateIP(s fleet.Server, address string, c fleet.Cluster) error {
 	if address == "" {
 		return nil
 	}
@@ -361,4 +361,14 @@ func checkDiskRule(s fleet.Server, rule string) error {
 		return fleet.Errorf(fleet.Invalid, "%w", err).WithHint("%s; if you replaced a disk since: %s", fleet.AdviceOf(err), fleet.Command("server rescue", s.Ref()))
 	}
 	return nil
+}
+
+// CheckNewAssignment runs the checks of Assign that need no rendering, for a server that is not stored.
+func (m *Manager) CheckNewAssignment(ctx context.Context, records *store.Records, s fleet.Server) error {
+	c := records.Clusters[s.Assignment.ClusterID]
+	schematicID := cmp.Or(s.Assignment.SchematicID, c.SchematicID)
+	if err := CheckAssignment(s, s.Assignment, c); err != nil || schematicID == "" {
+		return err
+	}
+	return m.CheckSchematicBuildable(ctx, "server "+s.Name, records.Schematics[schematicID], c.NextTalos(), s.Architecture)
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// checkNodeCanChange refuses the changes of a running node's assignment that neither an apply nor an upgrade brings to it.
-func checkNodeCanChange(before, after fleet.Server, c fleet.Cluster) error {
+// CheckNodeCanChange refuses the changes of a running node's assignment that neither an apply nor an upgrade brings to it.
+func CheckNodeCanChange(before, after fleet.Server, c fleet.Cluster) error {
 	from, to := before.Assignment, after.Assignment
 	reinstall := func(reason string) error {
 		return fleet.Errorf(fleet.Refused, "server %s is a running node of cluster %s, and %s", before.Name, c.Name, reason).
@@ -78,9 +78,9 @@ func changedNodeFields(from, to fleet.Assignment) string {
 	return strings.Join(slices.Sorted(maps.Keys(changed)), ", ")
 }
 
-// recordImageDrift compares the images of nodes with settings that were just saved, so that lists and causes agree at once. A
+// RecordImageDrift compares the images of nodes with settings that were just saved, so that lists and causes agree at once. A
 // failure is only logged: the save has succeeded, and package reconcile repeats the comparison.
-func (m *Manager) recordImageDrift(ctx context.Context, filter store.ServerFilter) {
+func (m *Manager) RecordImageDrift(ctx context.Context, filter store.ServerFilter) {
 	filter.States, filter.WithoutFacts = fleet.NodeStates, true
 	nodes, err := m.Store.Servers(ctx, filter)
 	if err == nil {

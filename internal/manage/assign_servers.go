@@ -293,3 +293,30 @@ func chooseRoles(req AssignRequest, servers []fleet.Server, hasPlanes bool) []fl
 	}
 	return roles
 }
+
+// PoolSettings returns the settings of an order's node pool. They are zero if it has none.
+func (m *Manager) PoolSettings(ctx context.Context, order fleet.Order) (fleet.NodeSettings, error) {
+	g, err := m.Store.WorkerGroup(ctx, order.GroupID)
+	if fleet.KindOf(err) == fleet.NotFound {
+		return fleet.NodeSettings{}, nil
+	}
+	return g.NodeSettings, err
+}
+
+// assignWithPoolSettings adds the config and schematic of an order's pool to its assignment. It reads them again
+// afterwards, because a concurrent change of the pool skips a server that is still unassigned.
+func (m *Manager) assignWithPoolSettings(order fleet.Order) assignFunc {
+	return func(ctx context.Context, actor, ref string, change client.AssignmentChange) (s fleet.Server, err error) {
+		for {
+			pool, err := m.PoolSettings(ctx, order)
+			isCurrent := s.Assignment.ConfigID == pool.ConfigID && s.Assignment.SchematicID == pool.SchematicID
+			if err != nil || s.Assignment.Assigned() && isCurrent {
+				return s, err
+			}
+			change.Config, change.Schematic = &pool.ConfigID, &pool.SchematicID
+			if s, err = m.AssignWithoutProbe(ctx, actor, ref, change); err != nil {
+				return s, err
+			}
+		}
+	}
+}

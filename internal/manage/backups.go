@@ -25,7 +25,7 @@ func (m *Manager) SetBackupPlan(ctx context.Context, actor, ref string, p fleet.
 	if err != nil {
 		return p, err
 	}
-	p, err = m.Store.UpdateBackupPlan(ctx, c.ID, func(old fleet.BackupPlan) (fleet.BackupPlan, error) { return withKeyTimes(p, old), nil })
+	p, err = m.Store.UpdateBackupPlan(ctx, c.ID, func(old fleet.BackupPlan) (fleet.BackupPlan, error) { return WithKeyTimes(p, old), nil })
 	if err != nil {
 		return p, err
 	}
@@ -42,29 +42,29 @@ func (m *Manager) checkBackupPlan(ctx context.Context, ref string, p fleet.Backu
 	if err != nil {
 		return c, p, err
 	}
-	p = trimBackupPlan(p)
-	p.Secret = cmp.Or(p.Secret, reusableSecret(p, old)) // the secret is never shown, so clients cannot send it back
-	if p, err = validBackupPlan(c.ID, p); err != nil || p.Destination == "" {
+	p = TrimBackupPlan(p)
+	p.Secret = cmp.Or(p.Secret, ReusableSecret(p, old)) // the secret is never shown, so clients cannot send it back
+	if p, err = ValidBackupPlan(c.ID, p); err != nil || p.Destination == "" {
 		return c, p, err
 	}
-	return c, p, checkDestinationWritable(ctx, p)
+	return c, p, CheckDestinationWritable(ctx, p)
 }
 
-func trimBackupPlan(p fleet.BackupPlan) fleet.BackupPlan {
+func TrimBackupPlan(p fleet.BackupPlan) fleet.BackupPlan {
 	p.Destination, p.Recipient = strings.TrimSuffix(strings.TrimSpace(p.Destination), "/"), strings.TrimSpace(p.Recipient)
 	return p
 }
 
-// reusableSecret returns the stored secret if p has the same key and destination. Another destination must not get it.
-func reusableSecret(p, old fleet.BackupPlan) string {
+// ReusableSecret returns the stored secret if p has the same key and destination. Another destination must not get it.
+func ReusableSecret(p, old fleet.BackupPlan) string {
 	if p.KeyID == old.KeyID && p.Destination == old.Destination {
 		return old.Secret
 	}
 	return ""
 }
 
-// validBackupPlan validates p as the plan of a cluster. A plan without a destination comes back empty.
-func validBackupPlan(clusterID string, p fleet.BackupPlan) (fleet.BackupPlan, error) {
+// ValidBackupPlan validates p as the plan of a cluster. A plan without a destination comes back empty.
+func ValidBackupPlan(clusterID string, p fleet.BackupPlan) (fleet.BackupPlan, error) {
 	if err := p.Validate(); err != nil || p.Destination == "" {
 		return fleet.BackupPlan{ClusterID: clusterID}, err
 	}
@@ -73,8 +73,8 @@ func validBackupPlan(clusterID string, p fleet.BackupPlan) (fleet.BackupPlan, er
 	return p, err
 }
 
-// withKeyTimes returns p with what is known about its key, if that is the old one.
-func withKeyTimes(p, old fleet.BackupPlan) fleet.BackupPlan {
+// WithKeyTimes returns p with what is known about its key, if that is the old one.
+func WithKeyTimes(p, old fleet.BackupPlan) fleet.BackupPlan {
 	if p.Recipient == old.Recipient {
 		p.KeyMadeAt, p.KeySavedAt = old.KeyMadeAt, old.KeySavedAt
 	}
@@ -82,10 +82,10 @@ func withKeyTimes(p, old fleet.BackupPlan) fleet.BackupPlan {
 }
 
 func (m *Manager) auditBackupPlan(ctx context.Context, actor string, c fleet.Cluster, p fleet.BackupPlan) error {
-	return m.Store.Audit(ctx, actor, "backup.plan", "cluster", c.ID, describeBackupPlan(c, p))
+	return m.Store.Audit(ctx, actor, "backup.plan", "cluster", c.ID, DescribeBackupPlan(c, p))
 }
 
-func describeBackupPlan(c fleet.Cluster, p fleet.BackupPlan) string {
+func DescribeBackupPlan(c fleet.Cluster, p fleet.BackupPlan) string {
 	if p.Destination == "" {
 		return "backups disabled for " + c.Name
 	}
@@ -105,7 +105,7 @@ func (m *Manager) BackupWarning(p fleet.BackupPlan) string {
 	return "with multiple manager replicas, each must mount " + p.Destination + " from a shared volume; otherwise use S3 storage"
 }
 
-func checkDestinationWritable(ctx context.Context, p fleet.BackupPlan) error {
+func CheckDestinationWritable(ctx context.Context, p fleet.BackupPlan) error {
 	dest, err := backup.OpenDestination(p)
 	if err == nil {
 		err = backup.PrepareDestination(p)

@@ -10,7 +10,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
-	"github.com/talos-manager/talos-manager/internal/remote/provider"
+	"github.com/talos-manager/talos-manager/internal/manage/cloudproject"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -67,64 +67,12 @@ func (m *Manager) refreshBills(ctx context.Context, isDue func(accountID string,
 
 func (m *Manager) readBill(ctx context.Context, accountID string, records costRecords) (fleet.Bill, error) {
 	bill := fleet.Bill{ReadAt: m.Now(), Footprint: records.footprint(accountID)}
-	p, err := OpenProject(ctx, m.Store, m.Drivers, accountID)
+	p, err := cloudproject.Open(ctx, m.Store, m.Drivers, accountID)
 	if err != nil {
 		return bill, err
 	}
-	var resources []provider.Resource
-	if bill.Prices, resources, err = p.Driver.Billed(ctx); err != nil || len(resources) == 0 {
-		return bill, err
-	}
-	use, err := p.loadUseAndClaims(ctx, m.Workloads(), resources)
-	if err != nil {
-		return bill, err
-	}
-
-	counts := map[fleet.BilledResource]int{}
-	for _, r := range resources {
-		if r.Kind == provider.PrimaryIP && r.ServerID != "" {
-			continue // it is counted with its server
-		}
-		billed := fleet.BilledResource{Owner: use.ownerOf(r, records.clusters), Kind: string(r.Kind), Each: r.Monthly}
-		if r.Kind == provider.Volume || r.Kind == provider.Balancer {
-			billed.Type = r.Detail
-		}
-		counts[billed]++
-	}
-	for billed, count := range counts {
-		billed.Count = count
-		bill.Resources = append(bill.Resources, billed)
-	}
-	return bill, nil
-}
-
-// ownerOf returns who pays for a resource. A load balancer that several clusters share is counted once.
-func (use resourceUse) ownerOf(r provider.Resource, clusters []fleet.Cluster) string {
-	for _, c := range clusters {
-		if r.Kind == provider.Balancer && c.Cloud.Balancer.ID == r.ID {
-			return c.ID
-		}
-	}
-	if use.isOrphaned(r) && use.claims.describeDoubt(r) == "" {
-		return fleet.OwnerOrphaned
-	}
-	owner := cmp.Or(use.clusterOf[r.ServerID], use.claims.claimantOf(r).ID)
-	for _, target := range r.Targets {
-		owner = cmp.Or(owner, use.clusterOf[target])
-	}
-	return owner
-}
-
-// noteCluster records the cluster of a server's provider ID or addresses. Clusters may reuse a private address, which
-// then identifies none.
-func (use resourceUse) noteCluster(clusterID string, keys ...string) {
-	for _, key := range keys {
-		if other, seen := use.clusterOf[key]; key == "" || seen && other != clusterID {
-			use.clusterOf[key] = fleet.OwnerNone
-			continue
-		}
-		use.clusterOf[key] = clusterID
-	}
+	bill.Prices, bill.Resources, err = p.Billed(ctx, m.Workloads(), records.clusters)
+	return bill, err
 }
 
 // costRecords holds the records that both bills and costs depend on.

@@ -11,6 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/condition"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
+	"github.com/talos-manager/talos-manager/internal/manage/cloudproject"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -89,7 +90,7 @@ func loadSnapshot(ctx context.Context, s *store.Store, clusterID string) (out co
 		return out, err
 	} else if out.Panic, err = loadLastPanic(ctx, s); err != nil {
 		return out, err
-	} else if out.Unknown, err = loadUnknownServers(ctx, s); err != nil {
+	} else if out.Unknown, err = cloudproject.LoadUnknownServers(ctx, s); err != nil {
 		return out, err
 	}
 	if out.Servers, err = loadAffectedServers(ctx, s, clusterID, out); err != nil {

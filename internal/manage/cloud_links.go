@@ -4,38 +4,38 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net/netip"
 	"slices"
 	"strings"
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
+	"github.com/talos-manager/talos-manager/internal/manage/cloudproject"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
-	"github.com/talos-manager/talos-manager/internal/store"
 )
 
 // LinkCloud sets the load balancer and the network of c. A nil reference changes nothing, and "" means none. It asks the provider
 // only about a reference that is new, because forms and files repeat the old ones.
 func (m *Manager) LinkCloud(ctx context.Context, c *fleet.Cluster, balancer, network *string) (err error) {
-	l := linker{m: m}
-	if l.accounts, err = m.Store.Accounts(ctx); err != nil {
+	l := Linker{Manager: m}
+	if l.Accounts, err = m.Store.Accounts(ctx); err != nil {
 		return err
 	}
-	if l.clusters, err = m.Store.Clusters(ctx); err != nil {
+	if l.Clusters, err = m.Store.Clusters(ctx); err != nil {
 		return err
 	}
-	return l.link(ctx, c, balancer, network)
+	return l.Link(ctx, c, balancer, network)
 }
 
-// linker finds load balancers and networks for records that need not be stored yet.
-type linker struct {
-	m        *Manager
-	accounts []fleet.Account
-	clusters []fleet.Cluster
+// Linker finds load balancers and networks for records that need not be stored yet.
+type Linker struct {
+	Manager  *Manager
+	Accounts []fleet.Account
+	Clusters []fleet.Cluster
 }
 
-func (l linker) link(ctx context.Context, c *fleet.Cluster, balancer, network *string) error {
+// Link is like Manager.LinkCloud.
+func (l Linker) Link(ctx context.Context, c *fleet.Cluster, balancer, network *string) error {
 	if balancer != nil && (!isLinked(*balancer, c.LoadBalancer, c.Cloud.Balancer) || c.BalancerStatus().Gone) {
 		name, link, err := l.findBalancer(ctx, c, strings.TrimSpace(*balancer))
 		if err == nil {
@@ -79,7 +79,7 @@ func (m *Manager) lookUpLinks(ctx context.Context, ref string, change client.Clu
 	}, err
 }
 
-func (l linker) findBalancer(ctx context.Context, c *fleet.Cluster, ref string) (name string, link fleet.CloudLink, err error) {
+func (l Linker) findBalancer(ctx context.Context, c *fleet.Cluster, ref string) (name string, link fleet.CloudLink, err error) {
 	if ref == "" {
 		return "", link, nil
 	}
@@ -96,26 +96,17 @@ func (l linker) findBalancer(ctx context.Context, c *fleet.Cluster, ref string) 
 	return found.name, link, l.checkBalancerFits(ctx, c, b)
 }
 
-func (l linker) checkBalancerFits(ctx context.Context, c *fleet.Cluster, b provider.LoadBalancer) error {
-	for _, other := range l.clusters {
+func (l Linker) checkBalancerFits(ctx context.Context, c *fleet.Cluster, b provider.LoadBalancer) error {
+	for _, other := range l.Clusters {
 		if other.ID != c.ID && other.Cloud.Balancer.ID == b.ID {
 			return fleet.Errorf(fleet.Refused, "load balancer %s serves cluster %s, and would send its requests to both clusters", b.Name, other.Name).
 				WithHint("each cluster needs its own")
 		}
 	}
-	return checkFirewallAllowsBalancer(ctx, l.m.Store, c, b.Name)
+	return cloudproject.CheckFirewallAllowsBalancer(ctx, l.Manager.Store, c, b.Name)
 }
 
-func checkFirewallAllowsBalancer(ctx context.Context, s *store.Store, c *fleet.Cluster, name string) error {
-	firewall, err := s.Firewall(ctx, c.ID)
-	if err == nil && firewall.Settings.On && len(firewall.Settings.Kubernetes) > 0 {
-		return fleet.Errorf(fleet.Refused, "the firewall of %s restricts the Kubernetes API by CIDR, and would block load balancer %s", c.Name, name).
-			WithHint("leave it open, protected by certificates: %s", fleet.Command("cluster firewall", c.Name, "on", "--kubernetes-cidr", "everywhere"))
-	}
-	return err
-}
-
-func (l linker) findNetwork(ctx context.Context, ref string) (name string, link fleet.CloudLink, err error) {
+func (l Linker) findNetwork(ctx context.Context, ref string) (name string, link fleet.CloudLink, err error) {
 	if ref == "" {
 		return "", link, nil
 	}
@@ -130,39 +121,6 @@ func (l linker) findNetwork(ctx context.Context, ref string) (name string, link 
 	return found.name, fleet.CloudLink{AccountID: found.accountID, ID: n.ID, Zone: n.Zone, Range: n.Range.String()}, nil
 }
 
-// checkCloudLinks refuses a Cloud network whose addresses could not be the private addresses of the cluster's servers.
-func checkCloudLinks(c fleet.Cluster) error {
-	private, privateErr := netip.ParsePrefix(c.PrivateNetwork)
-	cloud, cloudErr := netip.ParsePrefix(c.Cloud.Network.Range)
-	if privateErr == nil && cloudErr == nil && (private.Bits() > cloud.Bits() || !private.Contains(cloud.Addr())) {
-		return fleet.Errorf(fleet.Invalid, "cluster %s: its private network %s does not contain Cloud network %s, which has %s", c.Name, private, c.CloudNetwork, cloud).
-			WithHint("set the private network to %s, or leave it empty", cloud)
-	}
-	return nil
-}
-
-// checkGroupFitsNetwork refuses a group whose new servers could not join the cluster's Cloud network.
-func checkGroupFitsNetwork(ctx context.Context, driver provider.Driver, c fleet.Cluster, g fleet.WorkerGroup) error {
-	cloud, ok := driver.(provider.CloudDriver)
-	if !ok || c.CloudNetwork == "" {
-		return nil
-	}
-	catalog, err := cloud.Catalog(ctx)
-	if err != nil {
-		return err
-	}
-	for _, t := range catalog.Types {
-		for _, offer := range t.Offers {
-			if t.Name == g.Type && slices.Contains(g.Locations, offer.Location) {
-				if err := c.CheckNewServer(fleet.Worker, g.AccountID, offer.Location, offer.Zone); err != nil {
-					return err
-				}
-			}
-		}
-	}
-	return nil
-}
-
 // cloudObject is a load balancer or a network with its account.
 type cloudObject[T any] struct {
 	object    T
@@ -172,7 +130,7 @@ type cloudObject[T any] struct {
 
 // findInCloud finds a load balancer or a network in all Cloud accounts, by ID, name or ACCOUNT/NAME.
 func findInCloud[T any](
-	ctx context.Context, l linker, kind, ref string, list func(provider.NetworkDriver, context.Context) ([]T, error), identify func(T) (id, name string),
+	ctx context.Context, l Linker, kind, ref string, list func(provider.NetworkDriver, context.Context) ([]T, error), identify func(T) (id, name string),
 ) (found cloudObject[T], err error) {
 	if err := rights.Check(ctx, rights.Level{Role: rights.Administrator}); err != nil { // they belong to the account, not to a cluster
 		return found, err
@@ -181,7 +139,7 @@ func findInCloud[T any](
 	var matches []cloudObject[T]
 	var names, qualified []string
 	var listErr error
-	for _, a := range l.accounts {
+	for _, a := range l.Accounts {
 		if a.Provider != fleet.HetznerCloud {
 			continue
 		}
@@ -215,10 +173,10 @@ func findInCloud[T any](
 	return found, fleet.Errorf(fleet.Invalid, "no %s %q", kind, ref).WithHint("the Cloud accounts have %s", fleet.JoinTruncated(slices.Sorted(slices.Values(names)), 10))
 }
 
-func (l linker) driver(ctx context.Context, a fleet.Account) (provider.NetworkDriver, error) {
-	driver, err := l.m.Drivers.Driver(ctx, a.ID)
+func (l Linker) driver(ctx context.Context, a fleet.Account) (provider.NetworkDriver, error) {
+	driver, err := l.Manager.Drivers.Driver(ctx, a.ID)
 	if fleet.KindOf(err) == fleet.NotFound { // files may define the account, too
-		driver, err = l.m.Drivers.New(a)
+		driver, err = l.Manager.Drivers.New(a)
 	}
 	if err != nil {
 		return nil, err

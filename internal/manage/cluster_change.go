@@ -38,7 +38,7 @@ func (m *Manager) SaveClusterChange(ctx context.Context, actor, ref string, chan
 			return nil, err
 		}
 		records := t.Records()
-		summary := describeClusterChange(records, records.Clusters[c.ID], c)
+		summary := DescribeClusterChange(records, records.Clusters[c.ID], c)
 		if why := t.RedactLine(change.Why); why != "" {
 			summary += " (" + why + ")"
 		}
@@ -53,7 +53,7 @@ func (m *Manager) SaveClusterChange(ctx context.Context, actor, ref string, chan
 		}}, nil
 	})
 	if err == nil && (change.Schematic != nil || change.Config != nil) {
-		m.recordImageDrift(ctx, store.ServerFilter{ClusterID: c.ID})
+		m.RecordImageDrift(ctx, store.ServerFilter{ClusterID: c.ID})
 	}
 	return c, patches.SuggestNextInstall(err)
 }
@@ -74,7 +74,7 @@ func (m *Manager) PreviewClusterChange(ctx context.Context, ref string, change c
 	if err := m.LinkCloud(ctx, &c, change.LoadBalancer, change.CloudNetwork); err != nil {
 		return nil, err
 	}
-	c, err = applyClusterChange(records, c, change)
+	c, err = ApplyClusterChange(records, c, change)
 	return &c, err
 }
 
@@ -84,13 +84,13 @@ func (m *Manager) checkClusterChange(ctx context.Context, t *patches.Trial, ref 
 		return old, err
 	}
 	setLinks(&old)
-	c, err := applyClusterChange(t.Records(), old, change)
+	c, err := ApplyClusterChange(t.Records(), old, change)
 	if err != nil {
 		return c, err
 	}
 
 	if c.TalosVersion != old.TalosVersion || c.KubernetesVersion != old.KubernetesVersion || c.WantedTalos != old.WantedTalos {
-		if err := m.checkVersionsChangeable(ctx, old); err != nil {
+		if err := m.CheckVersionsChangeable(ctx, old); err != nil {
 			return c, err
 		}
 	}
@@ -101,14 +101,14 @@ func (m *Manager) checkClusterChange(ctx context.Context, t *patches.Trial, ref 
 		return c, err
 	}
 	for _, s := range servers {
-		if err := checkPrivateIP(*s, s.Assignment.PrivateIP, c); err != nil {
+		if err := CheckPrivateIP(*s, s.Assignment.PrivateIP, c); err != nil {
 			return c, err
 		}
 	}
 	return c, t.Check(ctx)
 }
 
-func applyClusterChange(records *store.Records, c fleet.Cluster, change client.ClusterChange) (fleet.Cluster, error) {
+func ApplyClusterChange(records *store.Records, c fleet.Cluster, change client.ClusterChange) (fleet.Cluster, error) {
 	if change.KubernetesVersion != nil {
 		if err := checkKubernetesTarget(c, cmp.Or(fleet.ReleaseTag(*change.KubernetesVersion), c.KubernetesVersion)); err != nil {
 			return c, err
@@ -166,7 +166,7 @@ func applyClusterChange(records *store.Records, c fleet.Cluster, change client.C
 		}
 		c.VSwitchID = *change.VSwitch
 	}
-	return c, checkCluster(c)
+	return c, CheckCluster(c)
 }
 
 // checkKubernetesTarget rejects a new target version while a Kubernetes upgrade is half done. Within a minor release, choosing
@@ -186,9 +186,9 @@ func checkKubernetesTarget(c fleet.Cluster, version string) error {
 		WithHint("%s", fleet.Command("cluster kubernetes", c.Name, "--kubernetes-version="+version))
 }
 
-// checkVersionsChangeable fails for a cluster that is being set up or is installing a node. A node's image and machine config
+// CheckVersionsChangeable fails for a cluster that is being set up or is installing a node. A node's image and machine config
 // must have the same version.
-func (m *Manager) checkVersionsChangeable(ctx context.Context, c fleet.Cluster) error {
+func (m *Manager) CheckVersionsChangeable(ctx context.Context, c fleet.Cluster) error {
 	if c.BootstrappedAt.IsZero() {
 		reason, err := m.InUseReason(ctx, c)
 		if err != nil || reason == "" {
@@ -222,9 +222,9 @@ func (m *Manager) InUseReason(ctx context.Context, c fleet.Cluster) (reason stri
 	return "", err
 }
 
-const nothingChanged = "nothing changed"
+const NothingChanged = "nothing changed"
 
-func describeClusterChange(records *store.Records, old, c fleet.Cluster) string {
+func DescribeClusterChange(records *store.Records, old, c fleet.Cluster) string {
 	type change struct{ name, was, is string }
 	changes := []change{
 		{"endpoint", old.Endpoint, c.Endpoint},
@@ -250,7 +250,7 @@ func describeClusterChange(records *store.Records, old, c fleet.Cluster) string 
 		}
 	}
 	if len(all) == 0 {
-		return nothingChanged
+		return NothingChanged
 	}
 	return strings.Join(all, ", ")
 }

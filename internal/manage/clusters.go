@@ -11,6 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/field"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/manage/cloudproject"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -96,20 +97,20 @@ func (m *Manager) BuildCluster(ctx context.Context, n client.NewCluster, bootstr
 	}
 	c.TalosVersion = m.talosRelease(ctx, n.TalosVersion)
 	c.KubernetesVersion = machineconfig.KubernetesRelease(cmp.Or(n.KubernetesVersion, machineconfig.DefaultKubernetesFor(c.TalosVersion)))
-	if err := checkCluster(c); err != nil {
+	if err := CheckCluster(c); err != nil {
 		return c, err
 	}
 
 	if err := m.resolveClusterRefs(ctx, &c, n); err != nil {
 		return c, err
 	}
-	err := m.checkBuildable(ctx, "cluster "+c.Name, c.SchematicID, c.TalosVersion, "")
+	err := m.CheckBuildable(ctx, "cluster "+c.Name, c.SchematicID, c.TalosVersion, "")
 	if err != nil {
 		return c, err
 	}
 
 	if n.Secrets == "" {
-		c.Secrets, err = m.generateSecrets(c.TalosVersion)
+		c.Secrets, err = m.GenerateSecrets(c.TalosVersion)
 	} else {
 		c.Secrets = []byte(n.Secrets)
 		err = machineconfig.CheckSecrets(c.Secrets, c.TalosVersion)
@@ -118,7 +119,7 @@ func (m *Manager) BuildCluster(ctx context.Context, n client.NewCluster, bootstr
 	return c, err
 }
 
-func (m *Manager) generateSecrets(talosVersion string) ([]byte, error) {
+func (m *Manager) GenerateSecrets(talosVersion string) ([]byte, error) {
 	if m.QuickSecrets {
 		return machineconfig.QuickSecrets(talosVersion, m.Now())
 	}
@@ -144,17 +145,17 @@ func (m *Manager) imageTalos(ctx context.Context) string {
 	return ""
 }
 
-func checkCluster(c fleet.Cluster) error {
+func CheckCluster(c fleet.Cluster) error {
 	if err := fleet.CheckName("cluster", c.Name); err != nil {
 		return err
 	}
-	if err := fleet.CheckEndpoint(c.Name, endpointWithPort(c)); err != nil {
+	if err := fleet.CheckEndpoint(c.Name, EndpointWithPort(c)); err != nil {
 		return err
 	}
 	if err := c.DiskPolicy.Check(); err != nil {
 		return err
 	}
-	if err := checkPrivateNetwork(c); err != nil {
+	if err := CheckPrivateNetwork(c); err != nil {
 		return err
 	}
 	if c.ConfigForm != "" {
@@ -168,9 +169,9 @@ func checkCluster(c fleet.Cluster) error {
 	return machineconfig.CheckUpgradeTarget(c.TalosVersion, c.NextTalos(), c.KubernetesVersion, c.NextKubernetes())
 }
 
-// endpointWithPort returns the cluster's endpoint, adding port 443 if a running cluster's endpoint has no port. An adopted
+// EndpointWithPort returns the cluster's endpoint, adding port 443 if a running cluster's endpoint has no port. An adopted
 // cluster may be behind a load balancer on that port; for a new cluster, a missing port is a mistake.
-func endpointWithPort(c fleet.Cluster) string {
+func EndpointWithPort(c fleet.Cluster) string {
 	if u, err := url.Parse(c.Endpoint); err == nil && u.Port() == "" && !c.BootstrappedAt.IsZero() {
 		u.Host += ":443"
 		return u.String()
@@ -178,7 +179,7 @@ func endpointWithPort(c fleet.Cluster) string {
 	return c.Endpoint
 }
 
-func checkPrivateNetwork(c fleet.Cluster) error {
+func CheckPrivateNetwork(c fleet.Cluster) error {
 	if c.PrivateNetwork != "" {
 		if p, err := netip.ParsePrefix(c.PrivateNetwork); err != nil || p != p.Masked() {
 			return fleet.Errorf(fleet.Invalid, "cluster %s: invalid private network %q", c.Name, c.PrivateNetwork).WithHint("use a CIDR like 10.0.0.0/16")
@@ -187,7 +188,7 @@ func checkPrivateNetwork(c fleet.Cluster) error {
 	if c.PrivateMTU != 0 && (c.PrivateMTU < 576 || c.PrivateMTU > 9000) {
 		return fleet.Errorf(fleet.Invalid, "cluster %s: invalid MTU %d", c.Name, c.PrivateMTU).WithHint("use 1400 for a vSwitch, 1450 for a Cloud network, 0 for the default")
 	}
-	return checkCloudLinks(c)
+	return cloudproject.CheckLinks(c)
 }
 
 func (m *Manager) resolveClusterRefs(ctx context.Context, c *fleet.Cluster, n client.NewCluster) error {
@@ -243,3 +244,16 @@ func (m *Manager) DeleteCluster(ctx context.Context, actor, ref string) error {
 func (m *Manager) IssueAdminTalosconfig(ctx context.Context, actor, ref string) ([]byte, error) {
 	return m.IssueGrant(ctx, actor, ref, GrantRequest{API: fleet.TalosAPI})
 }
+
+// PreviewCluster returns the cluster that CreateCluster would store, with throwaway secrets, which are faster to generate.
+func (m *Manager) PreviewCluster(ctx context.Context, n client.NewCluster) (fleet.Cluster, error) {
+	secrets, err := machineconfig.QuickSecrets(machineconfig.NewestTalos(), m.Now())
+	if err != nil {
+		return fleet.Cluster{}, err
+	}
+	n.Secrets, n.Firewall, n.Setup = string(secrets), false, nil
+	return m.BuildCluster(ctx, n, time.Time{})
+}
+
+// RanElsewhereKey names the setting that is not empty if a cluster had nodes before its import. Only a person may then bootstrap it.
+func RanElsewhereKey(c fleet.Cluster) string { return "ran-elsewhere." + c.ID }

@@ -46,7 +46,7 @@ func TestNewVersionsOfARunningClusterBecomeWantedVersions(t *testing.T) {
 	l.RentServers(t, "control-plane-1", "worker-1")
 	c := l.AddCluster(t, "prod", "control-plane-1", "worker-1")
 	ctx := t.Context()
-	change := client.ClusterChange{TalosVersion: ptr("v1.13.0"), KubernetesVersion: ptr("v1.36.0"), Why: "as the others"}
+	change := client.ClusterChange{TalosVersion: new("v1.13.0"), KubernetesVersion: new("v1.36.0"), Why: "as the others"}
 	got := ok(l.UpdateCluster(ctx, "ada", "prod", change))(t)
 	if got.TalosVersion != "v1.13.0" || ok(l.Store.Cluster(ctx, "prod"))(t).KubernetesVersion != "v1.36.0" || !strings.Contains(l.MachineConfigYAML(t, "worker-1"), "kubelet:v1.36.0") {
 		t.Errorf("cluster %+v", got)
@@ -55,7 +55,7 @@ func TestNewVersionsOfARunningClusterBecomeWantedVersions(t *testing.T) {
 	if said := l.LastEvent(t, "cluster.update"); said != "ada: prod: Talos "+c.TalosVersion+" -> v1.13.0, Kubernetes "+c.KubernetesVersion+" -> v1.36.0 (as the others)" {
 		t.Error(said)
 	}
-	older := client.ClusterChange{KubernetesVersion: ptr("v1.35.0")}
+	older := client.ClusterChange{KubernetesVersion: new("v1.35.0")}
 	l.SetServerState(t, "worker-1", fleet.Installing)
 	_, err := l.UpdateCluster(ctx, "test", "prod", older)
 	assertRefused(t, "a server is being installed", err, fleet.Refused, "server worker-1 is installing", "upgrade")
@@ -71,14 +71,14 @@ func TestNewVersionsOfARunningClusterBecomeWantedVersions(t *testing.T) {
 		text   string
 	}{
 		{"back to an older Kubernetes", older, "older than the running v1.36.0"},
-		{"back to an older Talos", client.ClusterChange{TalosVersion: ptr("v1.12.0")}, ""},
-		{"two minors at once", client.ClusterChange{TalosVersion: ptr("v1.14.1"), KubernetesVersion: ptr("v1.38.0")}, ""},
-		{"newer than this program", client.ClusterChange{TalosVersion: ptr("v1.99.0")}, "is too new"},
+		{"back to an older Talos", client.ClusterChange{TalosVersion: new("v1.12.0")}, ""},
+		{"two minors at once", client.ClusterChange{TalosVersion: new("v1.14.1"), KubernetesVersion: new("v1.38.0")}, ""},
+		{"newer than this program", client.ClusterChange{TalosVersion: new("v1.99.0")}, "is too new"},
 	} {
 		_, err = l.UpdateCluster(ctx, "test", "prod", tc.change)
 		assertRefused(t, tc.why, err, fleet.Invalid, tc.text, "")
 	}
-	next := client.ClusterChange{TalosVersion: ptr("v1.14.1"), KubernetesVersion: ptr("v1.37.0")}
+	next := client.ClusterChange{TalosVersion: new("v1.14.1"), KubernetesVersion: new("v1.37.0")}
 	l.SetServerState(t, "worker-1", fleet.Installing)
 	_, err = l.UpdateCluster(ctx, "test", "prod", next)
 	assertRefused(t, "a new node is on its way", err, fleet.Refused, "Talos v1.13.0 is being installed on server worker-1", "wait")
@@ -90,27 +90,27 @@ func TestNewVersionsOfARunningClusterBecomeWantedVersions(t *testing.T) {
 	if said := l.LastEvent(t, "cluster.update"); said != "ada: prod: target Talos none -> v1.14.1, target Kubernetes none -> v1.37.0" {
 		t.Error(said)
 	}
-	got = ok(l.UpdateCluster(ctx, "ada", "prod", client.ClusterChange{TalosVersion: ptr("v1.13.0"), KubernetesVersion: ptr("v1.36.0")}))(t)
+	got = ok(l.UpdateCluster(ctx, "ada", "prod", client.ClusterChange{TalosVersion: new("v1.13.0"), KubernetesVersion: new("v1.36.0")}))(t)
 	if got.WantedTalos != "" || got.WantedKubernetes != "" {
 		t.Errorf("it may stay as it is, and is %+v", got)
 	}
-	ok(l.UpdateCluster(ctx, "test", "prod", client.ClusterChange{PrivateNetwork: ptr("10.0.0.0/16"), PrivateMTU: ptr(1400)}))(t)
+	ok(l.UpdateCluster(ctx, "test", "prod", client.ClusterChange{PrivateNetwork: new("10.0.0.0/16"), PrivateMTU: new(1400)}))(t)
 
 	for _, tc := range []struct {
 		why    string
 		change client.ClusterChange
 		text   string
 	}{
-		{"no network", client.ClusterChange{PrivateNetwork: ptr("10.0.0.1/16")}, "private network"},
-		{"no MTU", client.ClusterChange{PrivateMTU: ptr(1)}, "MTU 1"},
+		{"no network", client.ClusterChange{PrivateNetwork: new("10.0.0.1/16")}, "private network"},
+		{"no MTU", client.ClusterChange{PrivateMTU: new(1)}, "MTU 1"},
 	} {
 		_, err := l.UpdateCluster(ctx, "test", "prod", tc.change)
 		assertRefused(t, tc.why, err, fleet.Invalid, tc.text, "")
 	}
 
-	_, err = l.Assign(ctx, "test", "worker-1", client.AssignmentChange{PrivateIP: ptr("192.168.0.1")})
+	_, err = l.Assign(ctx, "test", "worker-1", client.AssignmentChange{PrivateIP: new("192.168.0.1")})
 	assertRefused(t, "an address of another network", err, fleet.Invalid, "not in the private network 10.0.0.0/16", "address in that network")
-	ok(l.Assign(ctx, "test", "worker-1", client.AssignmentChange{PrivateIP: ptr("10.0.0.7")}))(t)
-	_, err = l.UpdateCluster(ctx, "test", "prod", client.ClusterChange{PrivateNetwork: ptr("192.168.0.0/24")})
+	ok(l.Assign(ctx, "test", "worker-1", client.AssignmentChange{PrivateIP: new("10.0.0.7")}))(t)
+	_, err = l.UpdateCluster(ctx, "test", "prod", client.ClusterChange{PrivateNetwork: new("192.168.0.0/24")})
 	assertRefused(t, "its servers are not in that network", err, fleet.Invalid, "worker-1", "")
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
+	"github.com/talos-manager/talos-manager/internal/manage/cloudproject"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
@@ -88,7 +89,7 @@ func (m *Manager) loadCosts(ctx context.Context) (client.Costs, error) {
 
 // lostOrders stands in for the orders of unassigned servers that have the manager's label but no order, as after a restore.
 func (m *Manager) lostOrders(ctx context.Context) (orders []fleet.Order, err error) {
-	_, unknown, err := readUnknownServers(ctx, m.Store)
+	_, unknown, err := cloudproject.ReadUnknownServers(ctx, m.Store)
 	for _, u := range unknown {
 		servers, err := m.Store.Servers(ctx, store.ServerFilter{AccountID: u.AccountID, Unassigned: true, WithoutFacts: true})
 		if err != nil {

@@ -23,7 +23,7 @@ func (m *Manager) RotateCredentials(ctx context.Context, actor, ref string, to c
 
 	field.Copy(&a, to)
 	a.Address = ""
-	if err := m.checkNewCredentials(ctx, a); err != nil {
+	if err := m.CheckNewCredentials(ctx, a); err != nil {
 		return a, err
 	}
 
@@ -38,8 +38,8 @@ func (m *Manager) RotateCredentials(ctx context.Context, actor, ref string, to c
 	return a, m.Store.Audit(ctx, actor, "account.rotate", "account", a.ID, "rotated the credentials of "+a.Name)
 }
 
-// checkNewCredentials tries the changed credentials of a stored account.
-func (m *Manager) checkNewCredentials(ctx context.Context, a fleet.Account) error {
+// CheckNewCredentials tries the changed credentials of a stored account.
+func (m *Manager) CheckNewCredentials(ctx context.Context, a fleet.Account) error {
 	if err := a.Validate(); err != nil {
 		return err
 	}

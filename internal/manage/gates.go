@@ -25,7 +25,7 @@ func (m *Manager) SetGate(ctx context.Context, actor, cluster string, g fleet.Ga
 	if err := m.Store.SetGate(ctx, g); err != nil {
 		return g, err
 	}
-	return g, m.Store.Audit(ctx, actor, "gate.set", "cluster", c.ID, describeGate(c, g))
+	return g, m.Store.Audit(ctx, actor, "gate.set", "cluster", c.ID, DescribeGate(c, g))
 }
 
 // NewGate converts and validates the settings of a gate.
@@ -56,7 +56,7 @@ func normalizeGate(g fleet.Gate) (fleet.Gate, error) {
 	return g, nil
 }
 
-func describeGate(c fleet.Cluster, g fleet.Gate) string {
+func DescribeGate(c fleet.Cluster, g fleet.Gate) string {
 	return fmt.Sprintf("rollouts of %s wait until %s", c.Name, g.Description())
 }
 
@@ -69,9 +69,9 @@ func (m *Manager) RemoveGate(ctx context.Context, actor, cluster, name string) e
 	if err := m.Store.RemoveGate(ctx, c.ID, name); err != nil {
 		return err
 	}
-	return m.Store.Audit(ctx, actor, "gate.remove", "cluster", c.ID, describeGateRemoval(c, name))
+	return m.Store.Audit(ctx, actor, "gate.remove", "cluster", c.ID, DescribeGateRemoval(c, name))
 }
 
-func describeGateRemoval(c fleet.Cluster, name string) string {
+func DescribeGateRemoval(c fleet.Cluster, name string) string {
 	return fmt.Sprintf("rollouts of %s no longer wait for %s", c.Name, name)
 }

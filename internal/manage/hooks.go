@@ -5,6 +5,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage/cloudproject"
 )
 
 // Hooks is what a Manager needs from the packages that import it. core.New provides it.
@@ -22,15 +23,12 @@ type Hooks interface {
 	PrepareRoles(ctx context.Context, c fleet.Cluster)
 	// WithApproval calls do unless the change lacks an approval; see operation.Runner.WithApproval.
 	WithApproval(ctx context.Context, actor, clusterID, action, what, loss string, do func(context.Context) error) error
-	Workloads() Workloads
-	// CheckPurchase refuses a Cloud server that could not join its cluster.
-	CheckPurchase(ctx context.Context, p Purchase) error
+	// Workloads reads what runs in clusters.
+	Workloads() cloudproject.Workloads
 	// PreviewAddon renders an add-on, and returns the objects and notes of its plan. It changes nothing.
 	PreviewAddon(ctx context.Context, c fleet.Cluster, a fleet.Addon, archive []byte) (client.AddonPlan, error)
 	// StartAddons applies a cluster's saved add-on changes. The operation is zero if nothing can be applied now.
 	StartAddons(ctx context.Context, actor, clusterID string) (fleet.Operation, error)
 	// AddonProblems returns why the workloads of a cluster's add-ons are not ready, by add-on.
 	AddonProblems(ctx context.Context, c fleet.Cluster) (map[string][]string, error)
-	// KeepGroup starts the work that a changed node pool needs.
-	KeepGroup(ctx context.Context, groupID string) error
 }

@@ -30,5 +30,3 @@ func newLab(t *testing.T) *managetest.Lab {
 
 // ok fails the test if err is not nil, and returns v.
 func ok[T any](v T, err error) func(*testing.T) T { return managetest.OK(v, err) }
-
-func ptr[T any](v T) *T { return &v }

@@ -25,7 +25,7 @@ func (m *Manager) SetPolicy(ctx context.Context, actor, cluster string, settings
 		settings.CanaryCluster = current.CanaryCluster
 	}
 
-	if p, err = newPolicy(settings); err != nil {
+	if p, err = NewPolicy(settings); err != nil {
 		return p, err
 	}
 	if err := m.Store.CheckUnambiguous(ctx, c.ID, p.Canary); err != nil {
@@ -37,7 +37,7 @@ func (m *Manager) SetPolicy(ctx context.Context, actor, cluster string, settings
 			return p, err
 		}
 		if p.CanaryCluster = canary.ID; canary.ID == c.ID {
-			return p, ownCanaryError(c)
+			return p, OwnCanaryError(c)
 		}
 	}
 	for saved := false; !saved; {
@@ -53,8 +53,8 @@ func (m *Manager) SetPolicy(ctx context.Context, actor, cluster string, settings
 	return p, m.Store.Audit(ctx, actor, "policy.set", "cluster", c.ID, "policy of "+c.Name+": "+p.Summary())
 }
 
-// newPolicy converts and validates settings. CanaryCluster is still a name.
-func newPolicy(settings client.Policy) (p fleet.Policy, err error) {
+// NewPolicy converts and validates settings. CanaryCluster is still a name.
+func NewPolicy(settings client.Policy) (p fleet.Policy, err error) {
 	field.Copy(&p, settings)
 	if p.Soak, err = fleet.ParseDuration(settings.Soak); err != nil {
 		return p, err
@@ -62,7 +62,7 @@ func newPolicy(settings client.Policy) (p fleet.Policy, err error) {
 	return p, p.Validate()
 }
 
-func ownCanaryError(c fleet.Cluster) error {
+func OwnCanaryError(c fleet.Cluster) error {
 	return fleet.Errorf(fleet.Invalid, "cluster %s cannot wait for itself", c.Name).WithHint("specify another cluster, or canary nodes")
 }
 

@@ -96,7 +96,7 @@ func TestAnAccountInUseStays(t *testing.T) {
 	l.RentServers(t, "worker-1")
 	l.AddCluster(t, "prod", "worker-1")
 	assertRefused(t, "it has a server of a cluster", l.RemoveAccount(t.Context(), "test", "robot"), fleet.Conflict, "worker-1", "detach these servers")
-	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Cluster: ptr("")}))(t)
+	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Cluster: new("")}))(t)
 	must(t, l.RemoveAccount(t.Context(), "ada", "robot"))
 	if got := l.LastEvent(t, "account.remove"); got != "ada: removed robot" {
 		t.Error(got)
@@ -147,7 +147,7 @@ func TestAClusterWithServersStays(t *testing.T) {
 	l.AddCluster(t, "prod", "worker-1")
 	assertRefused(t, "it has a server", l.DeleteCluster(t.Context(), "test", "prod"), fleet.Refused, "1 servers", "talos-manager down prod")
 	assertRefused(t, "it has a server", l.DeleteCluster(t.Context(), "test", "prod"), fleet.Refused, "1 servers", "you cannot access")
-	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Cluster: ptr("")}))(t)
+	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Cluster: new("")}))(t)
 	must(t, l.DeleteCluster(t.Context(), "test", "prod"))
 }
 
@@ -178,7 +178,7 @@ func TestRulesAndSchematicsAreChecked(t *testing.T) {
 	ok(l.CreateSchematic(t.Context(), "test", manage.SchematicEdit{Name: "gpu", YAML: new("customization:\n  extraKernelArgs: [quiet]\n")}))(t)
 	l.RentServers(t, "worker-1")
 	c := l.AddCluster(t, "prod", "worker-1")
-	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Schematic: ptr("gpu")}))(t)
+	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Schematic: new("gpu")}))(t)
 	assertRefused(t, "a schematic in use", l.DeleteSchematic(t.Context(), "test", "gpu"), fleet.Conflict, "worker-1", "a different one first")
 
 	must(t, l.DeleteRule(t.Context(), "test", ok(l.AddRule(t.Context(), "test", fleet.Rule{Match: "db", Labels: map[string]string{"a": "b"}}))(t).ID))

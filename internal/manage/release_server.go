@@ -1,7 +1,9 @@
 package manage
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -44,4 +46,21 @@ func ReleaseServer(ctx context.Context, layers *patches.Layers, actor, serverID 
 			return e.Audit(ctx, actor, "server.assign", "server", s.ID, s.Name+" has left its cluster and is unassigned")
 		}}, nil
 	})
+}
+
+// DescribeLeavingGroup returns a sentence on what a server's group does when a person takes the server away, or "".
+func DescribeLeavingGroup(ctx context.Context, st *store.Store, s fleet.Server) (string, error) {
+	g, o, err := st.GroupOf(ctx, s)
+	if err != nil || g.ID == "" || g.IsRemoving(cmp.Or(o.ID, s.ID)) {
+		return "", err
+	}
+	c, err := st.Cluster(ctx, g.ClusterID)
+	when := "to replace it"
+	if g.Hold.Paused {
+		when = "once it is resumed"
+	} else if o.ID != "" {
+		when = "once this one is deleted, or an administrator agrees to pay for both"
+	}
+	return fmt.Sprintf("Its node pool %s has a count of %d, and orders another server %s. To scale down: `%s`.",
+		g.Name, g.Count, when, g.Command("scale", c.Name, "--remove", s.Ref())), err
 }

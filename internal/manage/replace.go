@@ -61,7 +61,7 @@ func PlanReplacement(ctx context.Context, layers *patches.Layers, req ReplaceReq
 	}
 	to := replacement
 	to.Assignment = plan.Assignment
-	if err := checkAssignment(to, plan.Assignment, c); err != nil {
+	if err := CheckAssignment(to, plan.Assignment, c); err != nil {
 		return plan, err
 	}
 	err = layers.WithTrial(ctx, func(t *patches.Trial) error {

@@ -21,7 +21,7 @@ func (m *Manager) AddRule(ctx context.Context, actor string, r fleet.Rule) (flee
 	if err != nil {
 		return r, err
 	}
-	return r, m.Store.Audit(ctx, actor, "rule.create", "rule", r.ID, ruleEventText(r, fleet.Rule{}))
+	return r, m.Store.Audit(ctx, actor, "rule.create", "rule", r.ID, RuleEventText(r, fleet.Rule{}))
 }
 
 // PlanRule returns the rule that AddRule would store, without ID and time.
@@ -61,7 +61,7 @@ func (m *Manager) ChangeRule(ctx context.Context, actor, ref string, change Rule
 	if err := m.Store.UpdateRule(ctx, r); err != nil {
 		return r, err
 	}
-	return r, m.Store.Audit(ctx, actor, "rule.update", "rule", r.ID, ruleEventText(r, old))
+	return r, m.Store.Audit(ctx, actor, "rule.update", "rule", r.ID, RuleEventText(r, old))
 }
 
 // PlanRuleChange returns the rule that ChangeRule would store.
@@ -103,8 +103,8 @@ func (m *Manager) changedRule(ctx context.Context, r fleet.Rule, change RuleChan
 	return r, err
 }
 
-// ruleEventText describes how old became r. For a new rule, old is the zero value.
-func ruleEventText(r, old fleet.Rule) string {
+// RuleEventText describes how old became r. For a new rule, old is the zero value.
+func RuleEventText(r, old fleet.Rule) string {
 	text := "changed " + r.Name
 	switch {
 	case old.ID == "":

@@ -120,10 +120,10 @@ func (m *Manager) talosVersionsUsing(ctx context.Context, id string) ([]string, 
 	return slices.Sorted(maps.Keys(versions)), nil
 }
 
-// checkBuildable fails if the Talos version lacks a part of the schematic, or if the schematic has an overlay (for arm64 boards)
+// CheckBuildable fails if the Talos version lacks a part of the schematic, or if the schematic has an overlay (for arm64 boards)
 // and arch is amd64. An empty arch matches any. The check passes while the factory is unreachable or does not know the version;
 // an install checks its image again before it starts.
-func (m *Manager) checkBuildable(ctx context.Context, subject, schematicID, version string, arch fleet.Architecture) error {
+func (m *Manager) CheckBuildable(ctx context.Context, subject, schematicID, version string, arch fleet.Architecture) error {
 	if schematicID == "" {
 		return nil
 	}
@@ -132,11 +132,11 @@ func (m *Manager) checkBuildable(ctx context.Context, subject, schematicID, vers
 		return err
 	}
 
-	return m.checkSchematicBuildable(ctx, subject, s, version, arch)
+	return m.CheckSchematicBuildable(ctx, subject, s, version, arch)
 }
 
-// checkSchematicBuildable is like checkBuildable, for a schematic that need not be saved.
-func (m *Manager) checkSchematicBuildable(ctx context.Context, subject string, s fleet.Schematic, version string, arch fleet.Architecture) error {
+// CheckSchematicBuildable is like CheckBuildable, for a schematic that need not be saved.
+func (m *Manager) CheckSchematicBuildable(ctx context.Context, subject string, s fleet.Schematic, version string, arch fleet.Architecture) error {
 	parts, err := imagefactory.ParseSchematic(s.YAML)
 	if err != nil {
 		return err
@@ -160,8 +160,8 @@ func (m *Manager) checkSchematicBuildable(ctx context.Context, subject string, s
 	return imagefactory.UnsupportedError(subject, r)
 }
 
-// checkAssignmentBuildable runs checkBuildable for the server's assignment after the change.
-func (m *Manager) checkAssignmentBuildable(ctx context.Context, ref string, change client.AssignmentChange) error {
+// CheckAssignmentBuildable runs CheckBuildable for the server's assignment after the change.
+func (m *Manager) CheckAssignmentBuildable(ctx context.Context, ref string, change client.AssignmentChange) error {
 	leaves := change.Cluster != nil && *change.Cluster == ""
 	if change.Draft || leaves || change.Cluster == nil && change.Schematic == nil {
 		return nil
@@ -180,7 +180,7 @@ func (m *Manager) checkAssignmentBuildable(ctx context.Context, ref string, chan
 	}
 
 	if to.ClusterID == "" {
-		return nil // rejected later, by checkAssignment
+		return nil // rejected later, by CheckAssignment
 	}
 	c, err := m.Store.Cluster(ctx, to.ClusterID)
 	if err != nil {
@@ -194,14 +194,14 @@ func (m *Manager) checkAssignmentBuildable(ctx context.Context, ref string, chan
 		versions = append(versions, cmp.Or(s.TalosVersion, c.TalosVersion))
 	}
 	for _, version := range slices.Compact(versions) {
-		if err := m.checkBuildable(ctx, "server "+s.Name, cmp.Or(to.SchematicID, c.SchematicID), version, s.Architecture); err != nil {
+		if err := m.CheckBuildable(ctx, "server "+s.Name, cmp.Or(to.SchematicID, c.SchematicID), version, s.Architecture); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// checkClusterBuildable runs checkBuildable for the schematics that a cluster change affects.
+// checkClusterBuildable runs CheckBuildable for the schematics that a cluster change affects.
 func (m *Manager) checkClusterBuildable(ctx context.Context, ref string, change client.ClusterChange) error {
 	if change.TalosVersion == nil && change.Schematic == nil {
 		return nil
@@ -229,7 +229,7 @@ func (m *Manager) checkClusterBuildable(ctx context.Context, ref string, change 
 	}
 
 	for _, id := range slices.Sorted(maps.Keys(schematics)) {
-		if err := m.checkBuildable(ctx, schematics[id], id, c.TalosVersion, ""); err != nil {
+		if err := m.CheckBuildable(ctx, schematics[id], id, c.TalosVersion, ""); err != nil {
 			return err
 		}
 	}

@@ -68,7 +68,7 @@ func (m *Manager) UpdateSchematic(ctx context.Context, actor, ref string, edit S
 		if err != nil {
 			return nil, err
 		}
-		if err := m.checkSchematicChange(ctx, was, old, edit.BaseID, s.YAML); err != nil {
+		if err := m.CheckSchematicChange(ctx, was, old, edit.BaseID, s.YAML); err != nil {
 			return nil, err
 		}
 		s.Name = cmp.Or(edit.Name, was.Name)
@@ -79,17 +79,17 @@ func (m *Manager) UpdateSchematic(ctx context.Context, actor, ref string, edit S
 			if err := e.UpdateSchematic(ctx, s); err != nil {
 				return err
 			}
-			return e.Audit(ctx, actor, "schematic.update", "schematic", s.ID, m.describeSchematicChange(was, s))
+			return e.Audit(ctx, actor, "schematic.update", "schematic", s.ID, m.DescribeSchematicChange(was, s))
 		}}, nil
 	})
 	if err == nil {
-		m.recordImageDrift(ctx, store.ServerFilter{})
+		m.RecordImageDrift(ctx, store.ServerFilter{})
 	}
 	return s, err
 }
 
-// checkSchematicChange fails if the schematic has changed since its editor read it, or if an install is using it.
-func (m *Manager) checkSchematicChange(ctx context.Context, current fleet.Schematic, readYAML, baseID, newYAML string) error {
+// CheckSchematicChange fails if the schematic has changed since its editor read it, or if an install is using it.
+func (m *Manager) CheckSchematicChange(ctx context.Context, current fleet.Schematic, readYAML, baseID, newYAML string) error {
 	if id := m.FactoryID(current.YAML); current.YAML != readYAML || baseID != "" && baseID != id {
 		return fleet.Errorf(fleet.Conflict, "schematic %s was modified concurrently; it is now %.12s", current.Name, id).
 			WithHint("review it again: %s", fleet.Command("schematic show", current.Name))
@@ -114,7 +114,7 @@ func (m *Manager) checkSchematicChange(ctx context.Context, current fleet.Schema
 	return nil
 }
 
-func (m *Manager) describeSchematicChange(old, s fleet.Schematic) string {
+func (m *Manager) DescribeSchematicChange(old, s fleet.Schematic) string {
 	text := "changed " + old.Name
 	if s.Name != old.Name {
 		text = "renamed " + old.Name + " to " + s.Name

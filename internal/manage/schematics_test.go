@@ -32,7 +32,7 @@ func TestASchematicIsMadeOfParts(t *testing.T) {
 		t.Error(diff)
 	}
 
-	both := ok(l.CreateSchematic(t.Context(), "test", manage.SchematicEdit{Name: "both", YAML: ptr("customization: {extraKernelArgs: [quiet]}\n"), Parts: extensions("gvisor")}))(t)
+	both := ok(l.CreateSchematic(t.Context(), "test", manage.SchematicEdit{Name: "both", YAML: new("customization: {extraKernelArgs: [quiet]}\n"), Parts: extensions("gvisor")}))(t)
 	if got := ok(imagefactory.ParseSchematic(both.YAML))(t); !slices.Equal(got.KernelArgs, []string{"quiet"}) || !slices.Equal(got.Extensions, []string{"siderolabs/gvisor"}) {
 		t.Errorf("parts are added to %+v", got)
 	}
@@ -57,13 +57,13 @@ func TestPartsUnknownToTheFactoryAreRejected(t *testing.T) {
 		hint string
 	}{
 		{"misspelt", manage.SchematicEdit{Parts: extensions("gvisr")}, fleet.Invalid, "for Talos v1.14.1, the Image Factory has no extension siderolabs/gvisr", "siderolabs/gvisor"},
-		{"misspelt in YAML", manage.SchematicEdit{YAML: ptr("customization: {systemExtensions: {officialExtensions: [siderolabs/zsf]}}")}, fleet.Invalid, "no extension siderolabs/zsf", "siderolabs/zfs"},
+		{"misspelt in YAML", manage.SchematicEdit{YAML: new("customization: {systemExtensions: {officialExtensions: [siderolabs/zsf]}}")}, fleet.Invalid, "no extension siderolabs/zsf", "siderolabs/zfs"},
 		{"like nothing else", manage.SchematicEdit{Parts: extensions("quantum")}, fleet.Invalid, "no extension siderolabs/quantum", "schematic extensions --talos-version v1.14.1"},
 		{"not in that version", manage.SchematicEdit{Parts: extensions("drbd"), TalosVersion: "v1.15.0-alpha.0"}, fleet.Invalid, "for Talos v1.15.0-alpha.0, the Image Factory has no extension siderolabs/drbd", "schematic extensions"},
 		{"no such version", manage.SchematicEdit{Parts: extensions("drbd"), TalosVersion: "v1.14.77"}, fleet.NotFound, "v1.14.77", "Talos version"},
 		{"no such board", manage.SchematicEdit{Parts: &fleet.Customization{Overlay: fleet.Overlay{Name: "rpi-generic"}}}, fleet.Invalid, "no overlay rpi-generic", "rpi_generic"},
 		{"a secret", manage.SchematicEdit{Parts: &fleet.Customization{KernelArgs: []string{"siderolink.api=https://x?jointoken=hunter2"}}}, fleet.Refused, "a SideroLink join token", "SideroLinkConfig"},
-		{"a secret in YAML, with parts that have none", manage.SchematicEdit{YAML: ptr("customization: {extraKernelArgs: [a.password=hunter2]}"), Parts: extensions("gvisor")}, fleet.Refused, "a.password", "machine config"},
+		{"a secret in YAML, with parts that have none", manage.SchematicEdit{YAML: new("customization: {extraKernelArgs: [a.password=hunter2]}"), Parts: extensions("gvisor")}, fleet.Refused, "a.password", "machine config"},
 		{"an empty name of an extension", manage.SchematicEdit{Parts: extensions("")}, fleet.Invalid, `"" is not a valid extension name`, "siderolabs/gvisor"},
 		{"a boot loader of old", manage.SchematicEdit{Parts: &fleet.Customization{Bootloader: "lilo"}}, fleet.Invalid, "lilo", "dual-boot"},
 	} {
@@ -136,7 +136,7 @@ func TestMissingPartsOfAVersionAreReported(t *testing.T) {
 
 	l.RentServers(t, "worker-1")
 	l.AddCluster(t, "prod", "worker-1")
-	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Schematic: ptr("storage")}))(t)
+	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Schematic: new("storage")}))(t)
 	got := ok(l.CheckSchematic(t.Context(), s.ID, ""))(t)
 	if len(got) != 1 || !slices.Equal(got[0].UsedBy, []string{"server worker-1"}) {
 		t.Errorf("used by %+v", got)
@@ -155,19 +155,19 @@ func TestAClusterGetsNoVersionThatItsSchematicLacks(t *testing.T) {
 	assertRefused(t, "when it is made", err, fleet.Invalid, "cluster prod with schematic hyperv: for Talos v1.13.9, the Image Factory has no extension siderolabs/hyperv-guest-agent", hintInMessage)
 	n.TalosVersion = "v1.14.1"
 	ok(l.CreateCluster(t.Context(), "test", n))(t)
-	_, err = l.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{TalosVersion: ptr("v1.13.9")})
+	_, err = l.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{TalosVersion: new("v1.13.9")})
 	assertRefused(t, "when its version is changed", err, fleet.Invalid, "for Talos v1.13.9, the Image Factory has no extension siderolabs/hyperv-guest-agent", hintInMessage)
-	ok(l.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{TalosVersion: ptr("v1.13.9"), Schematic: ptr("")}))(t)
-	_, err = l.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{Schematic: ptr("hyperv")})
+	ok(l.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{TalosVersion: new("v1.13.9"), Schematic: new("")}))(t)
+	_, err = l.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{Schematic: new("hyperv")})
 	assertRefused(t, "when its schematic is changed", err, fleet.Invalid, "cluster prod with schematic hyperv", hintInMessage)
 
 	l.RentServers(t, "worker-1")
-	_, err = l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), Schematic: ptr("hyperv")})
+	_, err = l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Cluster: new("prod"), Schematic: new("hyperv")})
 	assertRefused(t, "when a server has one of its own", err, fleet.Invalid, "server worker-1 with schematic hyperv", hintInMessage)
-	_, err = l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), Schematic: ptr("board")})
+	_, err = l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Cluster: new("prod"), Schematic: new("board")})
 	assertRefused(t, "a board of another architecture", err, fleet.Invalid, "its overlay rpi_generic is for arm64 boards, but this is amd64", "without an overlay")
 	l.Sim.Factory.SetFaults(func(f *factory.Faults) { f.Outage = -1 })
-	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Cluster: ptr("prod")}))(t)
+	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Cluster: new("prod")}))(t)
 }
 
 func TestDuplicateSchematicsAreDetected(t *testing.T) {

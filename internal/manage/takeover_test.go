@@ -3,7 +3,6 @@ package manage_test
 import (
 	"cmp"
 	"context"
-	"database/sql"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -18,6 +17,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/manage/managetest"
 	"github.com/talos-manager/talos-manager/internal/manage/patches"
 	"github.com/talos-manager/talos-manager/internal/manage/takeover"
+	"github.com/talos-manager/talos-manager/internal/store/storetest"
 )
 
 // externalCluster is a cluster created by another tool, with one control plane and one worker.
@@ -204,8 +204,8 @@ func TestAClusterIsTakenOverWholeOrNotAtAll(t *testing.T) {
 	e := toolsClusters[slices.IndexFunc(toolsClusters, func(e externalCluster) bool { return e.tool == "the Rails application" })]
 	l := newLab(t)
 	nodes := e.nodes(t)
-	before := dumpDatabase(t, l.Store.SQLite())
-	dieAt := failWrites(t, l.Store.SQLite())
+	before := storetest.DumpDatabase(t, l.Store.SQLite())
+	dieAt := storetest.FailWrites(t, l.Store.SQLite())
 	for n := 1; ; n++ {
 		dieAt(n)
 		_, err := takeover.FromNodes(t.Context(), l.Manager, "ada", takeover.Request{Name: "home", Nodes: nodes})
@@ -215,55 +215,10 @@ func TestAClusterIsTakenOverWholeOrNotAtAll(t *testing.T) {
 			}
 			return
 		}
-		if after := dumpDatabase(t, l.Store.SQLite()); !strings.Contains(err.Error(), "the program died") || after != before {
+		if after := storetest.DumpDatabase(t, l.Store.SQLite()); !strings.Contains(err.Error(), "the program died") || after != before {
 			t.Fatalf("at write %d: %v\n%s\nbefore:\n%s", n, err, after, before)
 		}
 	}
-}
-
-// failWrites returns a function that makes the nth next write of a row fail, and all writes after it.
-func failWrites(t *testing.T, db *sql.DB) func(n int) {
-	t.Helper()
-	run := func(statement string) { ok(db.ExecContext(t.Context(), statement))(t) }
-	tables := tableNames(t, db)
-	run("CREATE TABLE life AS SELECT 0 AS writes")
-	for _, table := range tables {
-		for _, what := range []string{"INSERT", "UPDATE", "DELETE"} {
-			run(fmt.Sprintf(`CREATE TRIGGER dies_%s_%s BEFORE %s ON %s BEGIN
-				UPDATE life SET writes = writes - 1;
-				SELECT RAISE(ABORT, 'the program died') FROM life WHERE writes <= 0;
-			END`, table, what, what, table))
-		}
-	}
-	return func(n int) { run(fmt.Sprintf("UPDATE life SET writes = %d", n)) }
-}
-
-func tableNames(t *testing.T, db *sql.DB) []string {
-	t.Helper()
-	return queryStrings(t, db, "SELECT name FROM sqlite_master WHERE type = 'table' AND name NOT LIKE 'sqlite_%' AND name <> 'life' ORDER BY name")
-}
-
-func dumpDatabase(t *testing.T, db *sql.DB) string {
-	t.Helper()
-	var all []string
-	for _, table := range tableNames(t, db) {
-		columns := queryStrings(t, db, "SELECT 'quote(' || name || ')' FROM pragma_table_info('"+table+"')")
-		all = append(all, table+": "+strings.Join(queryStrings(t, db, "SELECT "+strings.Join(columns, "||','||")+" FROM "+table), "; "))
-	}
-	return strings.Join(all, "\n")
-}
-
-func queryStrings(t *testing.T, db *sql.DB, query string) (all []string) {
-	t.Helper()
-	rows := ok(db.QueryContext(t.Context(), query))(t)
-	defer rows.Close()
-	for rows.Next() {
-		var text string
-		must(t, rows.Scan(&text))
-		all = append(all, text)
-	}
-	must(t, rows.Err())
-	return all
 }
 
 // assertNoDrift fails the test if a plan would change a node.
@@ -298,4 +253,23 @@ func TestPatchesFollowTheFormOfNodesThatAreTakenOver(t *testing.T) {
 	if config := l.MachineConfigYAML(t, s.Name); !strings.Contains(config, "kind: KubeletConfig") || !strings.Contains(config, "max-pods") {
 		t.Errorf("the machine config is\n%s", config)
 	}
+}
+
+// Disaster recovery on a new manager creates the cluster from the machine config in a backup.
+func TestRestoreKeepsSettingsPastTheLimits(t *testing.T) {
+	t.Parallel()
+	l, ctx := newLab(t), t.Context()
+	e := externalCluster{talos: "v1.13.4", form: "v1.13.4", kubernetes: "v1.35.2", patch: managetest.PodPatch("DEEP")}
+	config := strings.Replace(string(e.nodes(t)[0].Config), "DEEP", strings.Replace(managetest.NestedMappings(110), "x", "innermost", 1), 1)
+	c, _, err := takeover.FromConfig(ctx, l.Manager, "test", client.NewCluster{Name: "home", Secrets: config}, "")
+	must(t, err)
+	ok(l.AddServer(ctx, "test", client.NewServer{Name: "cp-1", Address: "203.0.113.10"}))(t)
+	ok(l.Assign(ctx, "test", "cp-1", client.AssignmentChange{Cluster: &c.ID, Role: new("controlplane")}))(t)
+	if !strings.Contains(l.MachineConfigYAML(t, "cp-1"), "a: innermost") {
+		t.Error("the setting is lost")
+	}
+
+	config = strings.Replace(config, "innermost", managetest.NestedAliases(10), 1)
+	_, _, err = takeover.FromConfig(ctx, l.Manager, "test", client.NewCluster{Name: "other", Secrets: config}, "")
+	managetest.AssertRefused(t, "aliases", err, fleet.Invalid, "aliases expand", "fewer nested aliases")
 }

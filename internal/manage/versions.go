@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 )
 
@@ -61,7 +62,7 @@ func (m *Manager) ListVersions(ctx context.Context) VersionChoices {
 // settings name a disk image of this minor: they can install no other.
 func (m *Manager) talosRelease(ctx context.Context, version string) string {
 	if machineconfig.IsMinor(version) {
-		if image := m.imageTalos(ctx); meetsVersion(image, version) {
+		if image := m.imageTalos(ctx); MeetsVersion(image, version) {
 			return image
 		}
 	}
@@ -104,4 +105,9 @@ func (c *failureCache) record(now time.Time, problem string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.at, c.problem = now, problem
+}
+
+func MeetsVersion(version, wanted string) bool {
+	tag := fleet.ReleaseTag(wanted)
+	return wanted == "" || version == tag || machineconfig.IsMinor(wanted) && fleet.SameMinor(version, tag)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/remote/kube"
+	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -131,4 +132,15 @@ func (r *Runner) IsDeletedAtProvider(ctx context.Context, s fleet.Server) bool {
 	}
 	_, err = driver.Server(ctx, s.ProviderID)
 	return fleet.KindOf(err) == fleet.NotFound
+}
+
+// ResultOfLogin reports whether a node has accepted a cluster's credentials.
+func ResultOfLogin(err error) fleet.ProbeResult {
+	switch {
+	case err == nil:
+		return fleet.ProbeYes
+	case talos.IsUnknownCA(err):
+		return fleet.ProbeNo
+	}
+	return fleet.ProbeUnknown
 }

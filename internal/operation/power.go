@@ -5,6 +5,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
+	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
 // ResetServer sends a reset through the provider, and records the power state if the reset switches the server on or off.
@@ -35,4 +36,25 @@ func (r *Runner) RecordPower(ctx context.Context, s fleet.Server, power fleet.Po
 		s.Status = "" // the Cloud's status is a word for the old power state
 	}
 	return r.Store.SetProviderStatus(ctx, s.ID, s.Name, s.Status, power, s.Locked, r.Now())
+}
+
+// QueryPower returns the server's power state according to its provider, which may be unknown. A server that the provider no
+// longer lists counts as off.
+func QueryPower(ctx context.Context, r *Runner, s fleet.Server) (fleet.Power, error) {
+	if !s.MissingAt.IsZero() {
+		return fleet.PowerOff, nil
+	}
+	driver, err := r.Drivers.Driver(ctx, s.AccountID)
+	if err != nil {
+		return fleet.PowerUnknown, err
+	}
+	return driver.Power(ctx, s.ProviderID)
+}
+
+func SendReset(ctx context.Context, r *Runner, run *workflow.Run, s fleet.Server, driver provider.Driver, kind provider.Reset) error {
+	if err := r.ResetServer(ctx, s, driver, kind); err != nil {
+		return r.WaitIfBusy(err, "server "+s.Name+" to be available")
+	}
+	run.Log(ctx, "%s requested at %s%s", kind, s.Provider, FormatResetCost(s.Provider, kind))
+	return nil
 }

@@ -4,15 +4,15 @@ import (
 	"context"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/manage/cloudproject"
 	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/remote/kube"
 )
 
-// Workloads reads what runs in clusters. It implements manage.Workloads.
+// Workloads reads what runs in clusters. It implements cloudproject.Workloads.
 type Workloads struct{ Runner *Runner }
 
-var _ manage.Workloads = Workloads{}
+var _ cloudproject.Workloads = Workloads{}
 
 // DrainSnapshot reads the state that assesses the stop of any node. It is empty if the cluster was never bootstrapped.
 func (w Workloads) DrainSnapshot(ctx context.Context, c fleet.Cluster) (*kube.DrainSnapshot, error) {

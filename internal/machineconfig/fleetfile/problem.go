@@ -47,3 +47,21 @@ func (ps Problems) Unwrap() error {
 	}
 	return ps[0].Err
 }
+
+// FieldError is an error about one field of a document.
+type FieldError struct {
+	Path string
+	Err  error
+}
+
+func (e FieldError) Error() string { return e.Err.Error() }
+
+func (e FieldError) Unwrap() error { return e.Err }
+
+// AtField attributes err, which may be nil, to a field.
+func AtField(path string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return FieldError{path, err}
+}

@@ -61,16 +61,13 @@ func (h testMessageHooks) SendTestMessage(ctx context.Context, n fleet.Notifier)
 	return h.send(ctx, n)
 }
 
-// WithoutVolumes makes a cluster that does not run report that it has no local volumes.
-type WithoutVolumes struct{ manage.Hooks }
+// NoWorkloads reports that a cluster has no pods and no volumes. It is for clusters that do not run.
+type NoWorkloads struct{}
 
-// Workloads implements manage.Hooks.
-func (WithoutVolumes) Workloads() manage.Workloads { return noWorkloads{} }
-
-type noWorkloads struct{}
-
-func (noWorkloads) DrainSnapshot(context.Context, fleet.Cluster) (*kube.DrainSnapshot, error) {
+// DrainSnapshot implements cloudproject.Workloads.
+func (NoWorkloads) DrainSnapshot(context.Context, fleet.Cluster) (*kube.DrainSnapshot, error) {
 	return &kube.DrainSnapshot{}, nil
 }
 
-func (noWorkloads) CloudVolumes(context.Context, fleet.Cluster) ([]string, error) { return nil, nil }
+// CloudVolumes implements cloudproject.Workloads.
+func (NoWorkloads) CloudVolumes(context.Context, fleet.Cluster) ([]string, error) { return nil, nil }

@@ -17,6 +17,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/manage/patches"
+	"github.com/talos-manager/talos-manager/internal/operation/gitops"
+	"github.com/talos-manager/talos-manager/internal/operation/nodepool"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
 	"github.com/talos-manager/talos-manager/internal/remote/provider/hcloud"
 	"github.com/talos-manager/talos-manager/internal/remote/provider/manual"
@@ -41,8 +43,10 @@ var Token = hetzner.Token("test")
 // Lab is a manager with simulated providers.
 type Lab struct {
 	*manage.Manager
-	Sim  *simulator.Simulator
-	http *http.Client
+	Files *gitops.Files
+	Pools *nodepool.Pools
+	Sim   *simulator.Simulator
+	http  *http.Client
 }
 
 // New returns a lab that is closed when the test ends.
@@ -73,7 +77,7 @@ func (l *Lab) Another(t testing.TB, d storetest.Database) *Lab {
 	if err != nil {
 		t.Fatal(err)
 	}
-	other.Manager = c.Manager
+	other.Manager, other.Files, other.Pools = c.Manager, c.Files, c.Pools
 	other.Hooks = withoutNodes{other.Hooks}
 	return other
 }

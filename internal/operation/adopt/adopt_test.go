@@ -142,7 +142,7 @@ func TestAnExternallyCreatedClusterIsAdopted(t *testing.T) {
 
 		// Files bring patches for servers whose hardware this manager has never read.
 		text := "{kind: Server, name: metal-1, cluster: home, role: controlplane, patches: [{name: facts, patch: {machine: {nodeAnnotations: {facts: '${mac} ${gateway} ${uuid}'}}}}]}"
-		if _, err := l.Manager.ApplyFiles(t.Context(), "ada", client.FleetFiles{Files: []client.File{{Name: "f.yaml", Text: text}}}); err != nil {
+		if _, err := l.Files.Apply(t.Context(), "ada", client.FleetFiles{Files: []client.File{{Name: "f.yaml", Text: text}}}); err != nil {
 			t.Fatal(err)
 		}
 

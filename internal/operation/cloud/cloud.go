@@ -3,7 +3,6 @@ package cloud
 import (
 	"context"
 	"slices"
-	"time"
 
 	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -17,16 +16,14 @@ type Operations struct {
 	*operation.Runner
 	Manager *manage.Manager
 
-	clusters  *cluster.Operations
-	installs  Installs
-	startedAt time.Time
+	clusters *cluster.Operations
+	installs Installs
 }
 
 // New registers this package's operations with the runner.
 func New(runner *operation.Runner, m *manage.Manager, clusters *cluster.Operations, installs Installs) *Operations {
-	o := &Operations{Runner: runner, Manager: m, clusters: clusters, installs: installs, startedAt: runner.Now()}
+	o := &Operations{Runner: runner, Manager: m, clusters: clusters, installs: installs}
 	runner.Register(o.orderDefinition(), o.loadBalanceDefinition())
-	runner.Register(o.replaceWorkerDefinition())
 	return o
 }
 

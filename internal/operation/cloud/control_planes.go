@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -53,7 +52,7 @@ func (o *Operations) countControlPlanes(ctx context.Context, clusterID string, s
 }
 
 // checkHasControlPlane refuses a worker that would be billed while it has nothing to join.
-func (o *Operations) checkHasControlPlane(ctx context.Context, p manage.Purchase) error {
+func (o *Operations) checkHasControlPlane(ctx context.Context, p Purchase) error {
 	if p.Role == fleet.ControlPlane || p.WithControlPlane {
 		return nil
 	}

@@ -109,7 +109,7 @@ func TestCostOfAServerWithALostOrderIsOrphaned(t *testing.T) {
 		manager := managetest.OK(l.Store.ManagerID(ctx))(t)
 		labels := map[string]string{provider.OrderLabel: "lost", provider.ManagerLabel: manager}
 		l.Sim.Cloud.SetLabels(l.addForeignServer("stray", ""), labels)
-		l.must(l.Manager.Leftovers(ctx, client.LeftoverFilter{}))
+		l.must(l.Orphans.List(ctx, client.LeftoverFilter{}))
 		l.Manager.RefreshBills(ctx)
 		l.wantCosts("unknown", "0.00", "5.99 EUR", "5.99 EUR + 1 unknown")
 	})

@@ -113,7 +113,7 @@ type Batch struct {
 	fleet.OrderSpec
 
 	prices map[string]fleet.Price // by location; if set, each order's Agreed is the price of its first location
-	roll   fleet.GroupRoll        // its members do not count when servers are spread across locations
+	Roll   fleet.GroupRoll        // its members do not count when servers are spread across locations
 	peers  []fleet.Server         // they do count, although they are in no group
 }
 
@@ -158,12 +158,12 @@ func (b Batch) plan(highest int, group []fleet.Order) ([]fleet.Order, error) {
 	}
 	for _, order := range group {
 		stays := order.State != fleet.OrderLeaving && order.State != fleet.OrderDeleting
-		if stays && !b.roll.Includes(order.ID) {
+		if stays && !b.Roll.Includes(order.ID) {
 			used[locationOf(order)]++
 		}
 	}
 	for _, order := range group { // a roll refills its members' locations first, because volumes cannot move
-		if b.roll.Includes(order.ID) && used[locationOf(order)] == 0 {
+		if b.Roll.Includes(order.ID) && used[locationOf(order)] == 0 {
 			used[locationOf(order)] = -1
 		}
 	}

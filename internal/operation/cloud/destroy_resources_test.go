@@ -56,7 +56,7 @@ func (s *shop) addCSIVolume(name, clusterID string) {
 
 func (s *shop) wantOrphans(want ...string) {
 	s.t.Helper()
-	left, err := s.Manager.Leftovers(s.t.Context(), client.LeftoverFilter{})
+	left, err := s.Orphans.List(s.t.Context(), client.LeftoverFilter{})
 	s.check(err)
 	if got := lists.Map(left.Items, func(l client.Leftover) string { return l.Name }); !slices.Equal(got, want) {
 		s.t.Errorf("orphaned: %q, want %q", got, want)

@@ -101,7 +101,7 @@ func TestDestroyListsWhatIsStillBilled(t *testing.T) {
 		s.pass(time.Minute)
 
 		s.WantLog(t, s.destroy(down), "cost 49.20 EUR net", "load balancer ingress (lb11) at 7.49 EUR", "server prod-control-plane-2 (cpx32) at 35.99 EUR")
-		left, err := s.Manager.Leftovers(ctx, client.LeftoverFilter{})
+		left, err := s.Orphans.List(ctx, client.LeftoverFilter{})
 		s.check(err)
 		var got []string
 		for _, item := range left.Items {

@@ -31,7 +31,7 @@ type groupLab struct {
 // newGroupLab returns a lab without an engine. Its installs only mark their servers as Ready, and no node runs.
 func newGroupLab(t *testing.T) *groupLab {
 	l := &groupLab{Lab: operationtest.New(t), t: t}
-	l.Manager.QuickSecrets, l.Manager.Hooks = true, managetest.WithoutVolumes{Hooks: l.Manager.Hooks}
+	l.Manager.QuickSecrets, l.Pools.Workloads = true, managetest.NoWorkloads{}
 	l.InstallSteps = []workflow.Step{{Name: "check the records", Do: func(ctx context.Context, run *workflow.Run) error {
 		s, err := l.Store.Server(ctx, run.Operation().ServerID)
 		if err != nil {
@@ -64,16 +64,16 @@ func groupOf(count int, add ...string) client.WorkerGroupChange {
 // set says yes to the preview of a change.
 func (l *groupLab) set(change client.WorkerGroupChange) client.WorkerGroupPlan {
 	l.t.Helper()
-	plan, err := l.Manager.PreviewWorkerGroup(l.t.Context(), "prod", "", change)
+	plan, err := l.Pools.Preview(l.t.Context(), "prod", "", change)
 	l.must(nil, err)
 	ctx := rights.WithCaller(l.t.Context(), &rights.Caller{Person: "ada.lovelace", Token: "ada", Rights: rights.All()})
-	l.must(l.Manager.SetWorkerGroup(ctx, "ada", "prod", "", plan.Change))
+	l.must(l.Pools.Set(ctx, "ada", "prod", "", plan.Change))
 	return plan
 }
 
 func (l *groupLab) group() client.WorkerGroup {
 	l.t.Helper()
-	all, err := l.Manager.WorkerGroups(l.t.Context(), "prod")
+	all, err := l.Pools.List(l.t.Context(), "prod")
 	l.must(nil, err)
 	return all[0]
 }
@@ -85,7 +85,7 @@ func (l *groupLab) pass(d time.Duration) {
 			_ = l.Reconciler.ReconcileNodes(ctx)
 		}
 		_ = l.Cloud.KeepOrders(ctx)
-		if err := l.Cloud.KeepGroups(ctx, l.Ops.Paced(4*roundInterval)); err != nil {
+		if err := l.Pools.ReconcileAll(ctx, l.Ops.Paced(4*roundInterval)); err != nil {
 			l.t.Log(err)
 		}
 		time.Sleep(l.Ops.Paced(roundInterval))

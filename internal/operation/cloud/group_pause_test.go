@@ -26,7 +26,7 @@ func TestAPausedPoolNeitherRepairsNorDeletes(t *testing.T) {
 		}
 		l.settle("2 of 2")
 
-		_, err := l.Manager.SetWorkerGroup(ctx, "ada", "prod", "", client.WorkerGroupChange{Delete: true})
+		_, err := l.Pools.Set(ctx, "ada", "prod", "", client.WorkerGroupChange{Delete: true})
 		if fleet.KindOf(err) != fleet.Refused {
 			t.Fatalf("deleting without naming the servers: %v", err)
 		}
@@ -41,7 +41,7 @@ func TestAPausedPoolNeitherRepairsNorDeletes(t *testing.T) {
 			t.Errorf("resuming does not name the server that it deletes: %v", plan.Does)
 		}
 		l.passUntil("the end of the pool", func() bool {
-			all, err := l.Manager.WorkerGroups(ctx, "prod")
+			all, err := l.Pools.List(ctx, "prod")
 			return err == nil && len(all) == 0
 		})
 		l.wantLedger("-1 -2")

@@ -32,7 +32,7 @@ func (l *groupLab) watchRoll(count int) (stop func()) {
 					billed++
 				}
 			}
-			all, err := l.Manager.WorkerGroups(ctx, "prod")
+			all, err := l.Pools.List(ctx, "prod")
 			if err == nil && (billed > count+1 || all[0].Ready < all[0].Count) {
 				l.t.Errorf("%d servers are billed: %+v", billed, all[0])
 				return
@@ -93,10 +93,10 @@ func TestARollDoesNotLeaveTheLocationOfAVolume(t *testing.T) {
 		l.set(groupOf(1))
 		l.settle("1 of 1")
 		move := client.WorkerGroupChange{Roll: true, Locations: []string{"hel1"}}
-		l.must(l.Manager.PreviewWorkerGroup(t.Context(), "prod", "", move))
+		l.must(l.Pools.Preview(t.Context(), "prod", "", move))
 
 		l.Sim.Cloud.AddVolume(l.Machine(t, "prod-worker-1"), "data", 10)
-		_, err := l.Manager.PreviewWorkerGroup(t.Context(), "prod", "", move)
+		_, err := l.Pools.Preview(t.Context(), "prod", "", move)
 		operationtest.WantError(t, "roll", err, "prod-worker-1 uses volume data", "among the pool's locations")
 
 		// The first successor stays with the volume, although the pool now prefers another location.
@@ -128,7 +128,7 @@ func TestAStoppedRollKeepsTheOldMember(t *testing.T) {
 		l.passUntil("another successor", func() bool { return len(l.operationsOf(verb.Install.Kind)) == 3 })
 		l.set(client.WorkerGroupChange{Pause: true})
 		l.settle("2 of 1, rolling (0 of 1 replaced), paused")
-		plan, err := l.Manager.PreviewWorkerGroup(ctx, "prod", "", client.WorkerGroupChange{Count: new(1)})
+		plan, err := l.Pools.Preview(ctx, "prod", "", client.WorkerGroupChange{Count: new(1)})
 		if err != nil || len(plan.Change.Remove) > 0 || !slices.Equal(plan.Change.Replace, []string{"prod-worker-1"}) {
 			t.Errorf("resuming: %+v, %v", plan, err)
 		}
@@ -154,7 +154,7 @@ func TestARollNeedsConsentAndDoesNotSurviveARestore(t *testing.T) {
 		wantRefusal := func(want, monthly string, replace ...string) {
 			change := client.WorkerGroupChange{Roll: true, Replace: replace}
 			change.Monthly = monthly
-			_, err := l.Manager.SetWorkerGroup(ctx, "ada", "prod", "", change)
+			_, err := l.Pools.Set(ctx, "ada", "prod", "", change)
 			operationtest.WantError(t, "a roll", err, want, "")
 		}
 		wantRefusal("would delete prod-worker-2", "81.98", "prod-worker-1")
@@ -167,7 +167,7 @@ func TestARollNeedsConsentAndDoesNotSurviveARestore(t *testing.T) {
 		id := l.ClusterRecord(t).ID
 		l.must(nil, l.Store.Edit(ctx, "", nil, func(e *store.Edit) error { return e.RequireApproval(ctx, id, true) }))
 		wantRefusal("approval", "81.98", "prod-worker-1", "prod-worker-2")
-		plan, err := l.Manager.PreviewWorkerGroup(ctx, "prod", "", client.WorkerGroupChange{Roll: true})
+		plan, err := l.Pools.Preview(ctx, "prod", "", client.WorkerGroupChange{Roll: true})
 		l.must(nil, err)
 		l.wantPlan(plan, "requires a second user's approval")
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
-	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/operation/gitops"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -17,10 +17,10 @@ const (
 	tunedConfig = "{kind: Config, name: tuned, " + tuning + "}"
 )
 
-func (l *groupLab) applyFiles(docs ...string) manage.FilesPlan {
+func (l *groupLab) applyFiles(docs ...string) gitops.Result {
 	l.t.Helper()
 	file := client.File{Name: "fleet.yaml", Text: strings.Join(docs, "\n---\n")}
-	plan, err := l.Manager.ApplyFiles(l.t.Context(), "ada", client.FleetFiles{Files: []client.File{file}})
+	plan, err := l.Files.Apply(l.t.Context(), "ada", client.FleetFiles{Files: []client.File{file}})
 	l.must(nil, err)
 	return plan
 }
@@ -45,7 +45,7 @@ func TestPoolSettingsReachOldAndNewMembers(t *testing.T) {
 		ben := &rights.Caller{Rights: rights.Set{{Level: rights.Level{Role: rights.Administrator}, ClusterID: prod}}}
 		change := client.WorkerGroupChange{Config: new("tuned"), Schematic: new("plain"), Labels: &map[string]string{"a": "b"}}
 		limited := rights.WithScope(rights.WithCaller(ctx, ben), ben.Rights.Scope(rights.Level{Role: rights.Reader}))
-		_, err := l.Manager.SetWorkerGroup(limited, "ben", "prod", "", change)
+		_, err := l.Pools.Set(limited, "ben", "prod", "", change)
 		operationtest.WantError(t, "a config outside the cluster", err, `no config "tuned"`, "")
 
 		l.wantPlan(l.set(change), "cluster apply prod --nodes prod-worker-1")
@@ -84,7 +84,7 @@ func TestThePreflightOfAPoolUsesItsConfig(t *testing.T) {
   {apiVersion: v1alpha1, kind: VolumeConfig, name: EPHEMERAL, provisioning: {minSize: 900GB}}}]}`)
 		change := groupOf(1)
 		change.Config = new("big")
-		_, err := l.Manager.PreviewWorkerGroup(l.t.Context(), "prod", "", change)
+		_, err := l.Pools.Preview(l.t.Context(), "prod", "", change)
 		operationtest.WantError(t, "a volume that exceeds the disk", err, "its install would fail", "")
 	})
 }

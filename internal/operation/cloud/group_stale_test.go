@@ -9,7 +9,7 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
-	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/manage/cloudproject"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -20,7 +20,7 @@ import (
 // advanceProvider raises the provider's revision, as a manager with a newer copy of the database does.
 func advanceProvider(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
-	p, err := manage.OpenProject(t.Context(), l.Store, l, "cloud")
+	p, err := cloudproject.Open(t.Context(), l.Store, l, "cloud")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,7 +30,7 @@ func advanceProvider(t *testing.T, l *operationtest.Lab) {
 }
 
 func (l *groupLab) revision() int64 {
-	p, err := manage.OpenProject(l.t.Context(), l.Store, l, "cloud")
+	p, err := cloudproject.Open(l.t.Context(), l.Store, l, "cloud")
 	l.must(nil, err)
 	n, err := p.Driver.Revision(l.t.Context(), p.Account.ID)
 	l.must(nil, err)
@@ -144,12 +144,12 @@ func TestAPoolFromFilesReadoptsTheMembersOfAnotherManager(t *testing.T) {
 		l.Sim.Cloud.SetLabels(l.Machine(t, "prod-worker-1"), map[string]string{provider.ManagerLabel: "former", provider.OrderLabel: "lost"})
 		for _, count := range []int{2, 1} { // files never resume a pool
 			text := fmt.Sprintf("{kind: WorkerGroup, name: prod/worker, account: cloud, type: cpx32, locations: [fsn1], count: %d}", count)
-			l.must(l.Manager.ApplyFiles(ctx, "ada", client.FleetFiles{Files: []client.File{{Name: "pool.yaml", Text: text}}}))
+			l.must(l.Files.Apply(ctx, "ada", client.FleetFiles{Files: []client.File{{Name: "pool.yaml", Text: text}}}))
 			l.wantHold("existing cluster")
 		}
 
 		resume := client.WorkerGroupChange{Count: new(1), GroupConsent: client.GroupConsent{Monthly: "99"}}
-		_, err := l.Manager.SetWorkerGroup(ctx, "ada", "prod", "", resume)
+		_, err := l.Pools.Set(ctx, "ada", "prod", "", resume)
 		operationtest.WantError(t, "without confirmation", err, "does not re-adopt", "prod-worker-1")
 		l.wantPlan(l.set(resume), "prod-worker-1 is re-adopted", "No server is ordered")
 		l.settle("1 of 1")
@@ -167,7 +167,7 @@ func TestARunningNodeThatTheRecordsLackIsNeitherDeletedNorBoughtAgain(t *testing
 		manager, err := l.Store.ManagerID(ctx)
 		l.must(nil, err)
 		l.Sim.Cloud.SetLabels(l.Machine(t, name), map[string]string{provider.ManagerLabel: manager, provider.OrderLabel: "lost"})
-		orphans, err := l.Manager.Leftovers(ctx, client.LeftoverFilter{Account: "cloud"})
+		orphans, err := l.Orphans.List(ctx, client.LeftoverFilter{Account: "cloud"})
 		if err != nil || len(orphans.Items) != 1 || strings.Contains(orphans.Items[0].Next, "delete") {
 			t.Errorf("a node must be listed, but not offered for deletion: %+v, %v", orphans, err)
 		}
@@ -176,10 +176,10 @@ func TestARunningNodeThatTheRecordsLackIsNeitherDeletedNorBoughtAgain(t *testing
 		advanceProvider(t, l.Lab)
 		l.set(groupOf(1))
 
-		l.must(l.Manager.ReclaimLeftover(ctx, "ada", "cloud", l.Server(t, name).ProviderID, client.LeftoverConsent{Name: name}))
+		l.must(l.Orphans.Reclaim(ctx, "ada", "cloud", l.Server(t, name).ProviderID, client.LeftoverConsent{Name: name}))
 		_, err = l.TryStart(t, verb.Destroy.Kind, name, `{"yes":true}`)
 		operationtest.WantError(t, "deleting it", err, "running node of cluster prod", "server adopt")
-		_, err = l.Manager.PreviewWorkerGroup(ctx, "prod", "", groupOf(1))
+		_, err = l.Pools.Preview(ctx, "prod", "", groupOf(1))
 		operationtest.WantError(t, "resuming", err, name+" is running", "cluster adopt prod")
 	})
 }

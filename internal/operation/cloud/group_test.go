@@ -19,8 +19,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
-	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/operation/cloud"
 	"github.com/talos-manager/talos-manager/internal/operation/health"
+	"github.com/talos-manager/talos-manager/internal/operation/nodepool"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/remote/kube"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
@@ -41,7 +42,7 @@ func TestAGroupOrdersOnlyWhatWasAgreedAndAllowed(t *testing.T) {
 		for monthly, want := range map[string]string{"": "does not confirm that cost", "179.94": "the confirmed cost is 179.94"} {
 			change := groupOf(5)
 			change.Monthly = monthly
-			_, err := l.Manager.SetWorkerGroup(ctx, "ada", "prod", "", change)
+			_, err := l.Pools.Set(ctx, "ada", "prod", "", change)
 			operationtest.WantError(t, "five for "+monthly, err, want, "")
 		}
 
@@ -58,12 +59,12 @@ func TestAGroupOrdersOnlyWhatWasAgreedAndAllowed(t *testing.T) {
 		l.settle("5 of 5")
 		l.wantLedger("1 2 3 4 5")
 
-		_, err := l.Manager.SetWorkerGroup(ctx, "ada", "prod", "", client.WorkerGroupChange{Count: new(3), GroupConsent: client.GroupConsent{Remove: []string{"prod-worker-1"}}})
+		_, err := l.Pools.Set(ctx, "ada", "prod", "", client.WorkerGroupChange{Count: new(3), GroupConsent: client.GroupConsent{Remove: []string{"prod-worker-1"}}})
 		operationtest.WantError(t, "two less, with one name", err, "does not list all", "prod-worker-")
 
 		limited := rights.WithCaller(ctx, &rights.Caller{Rights: rights.Set{{Level: rights.Level{Role: rights.Administrator}, ClusterID: l.ClusterRecord(t).ID}}})
-		l.must(l.Manager.PreviewWorkerGroup(limited, "prod", "", client.WorkerGroupChange{Count: new(4)}))
-		_, err = l.Manager.SetWorkerGroup(limited, "ben", "prod", "", client.WorkerGroupChange{Count: new(6), GroupConsent: client.GroupConsent{Monthly: "999"}})
+		l.must(l.Pools.Preview(limited, "prod", "", client.WorkerGroupChange{Count: new(4)}))
+		_, err = l.Pools.Set(limited, "ben", "prod", "", client.WorkerGroupChange{Count: new(6), GroupConsent: client.GroupConsent{Monthly: "999"}})
 		operationtest.WantError(t, "more, by the cluster's administrator", err, "requires the role", "")
 
 		// A member is taken away, and its successor would cost more.
@@ -78,7 +79,7 @@ func TestAGroupOrdersOnlyWhatWasAgreedAndAllowed(t *testing.T) {
 		}
 		l.pass(10 * time.Minute)
 		l.wantHold("prod-worker-1 left the pool but is still billed")
-		_, err = l.Manager.SetWorkerGroup(limited, "ben", "prod", "", client.WorkerGroupChange{Count: new(5), GroupConsent: client.GroupConsent{Monthly: "999"}})
+		_, err = l.Pools.Set(limited, "ben", "prod", "", client.WorkerGroupChange{Count: new(5), GroupConsent: client.GroupConsent{Monthly: "999"}})
 		operationtest.WantError(t, "a successor, by the cluster's administrator", err, "requires the role", "")
 		l.WaitSuccess(t, l.Start(t, verb.Destroy, "prod-worker-1", `{"yes":true}`).ID)
 		l.pass(4 * time.Minute)
@@ -108,7 +109,7 @@ func TestAPoolChangeNoticesAMemberThatHasJustLeft(t *testing.T) {
 		l.settle("1 of 1")
 		l.WaitSuccess(t, l.Start(t, verb.Leave, "prod-worker-1", `{"yes":true,"pods":"stop"}`).ID)
 
-		plan, err := l.Manager.PreviewWorkerGroup(t.Context(), "prod", "", client.WorkerGroupChange{ReplaceAfter: "2h"})
+		plan, err := l.Pools.Preview(t.Context(), "prod", "", client.WorkerGroupChange{ReplaceAfter: "2h"})
 		if err != nil || plan.Order > 0 {
 			t.Errorf("an unrelated setting announces an order: %q, %v", plan.Does, err)
 		}
@@ -118,32 +119,32 @@ func TestAPoolChangeNoticesAMemberThatHasJustLeft(t *testing.T) {
 	})
 }
 
-// racingHooks runs race between the first plan of a change and its write.
-type racingHooks struct {
-	manage.Hooks
+// racingOrders runs race between the first plan of a change and its write.
+type racingOrders struct {
+	nodepool.Orders
 	race func()
 }
 
-func (h racingHooks) CheckPurchase(ctx context.Context, p manage.Purchase) error {
+func (h racingOrders) CheckPurchase(ctx context.Context, p cloud.Purchase) error {
 	h.race()
-	return h.Hooks.CheckPurchase(ctx, p)
+	return h.Orders.CheckPurchase(ctx, p)
 }
 
 func TestAPoolChangeSurvivesConcurrentBookkeeping(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		ctx, l := t.Context(), newGroupLab(t)
 		l.set(groupOf(0))
-		plan, err := l.Manager.PreviewWorkerGroup(ctx, "prod", "", client.WorkerGroupChange{End: true})
+		plan, err := l.Pools.Preview(ctx, "prod", "", client.WorkerGroupChange{End: true})
 		if err != nil || strings.Contains(plan.Does[0], "money") {
 			t.Errorf("ending an empty pool: %q, %v", plan.Does, err)
 		}
 
-		plan, err = l.Manager.PreviewWorkerGroup(ctx, "prod", "", client.WorkerGroupChange{Count: new(1)})
+		plan, err = l.Pools.Preview(ctx, "prod", "", client.WorkerGroupChange{Count: new(1)})
 		l.must(nil, err)
-		l.Manager.Hooks = racingHooks{l.Manager.Hooks, sync.OnceFunc(func() {
+		l.Pools.Orders = racingOrders{l.Pools.Orders, sync.OnceFunc(func() {
 			l.set(client.WorkerGroupChange{ReplaceAfter: "1h"})
 		})}
-		l.must(l.Manager.SetWorkerGroup(ctx, "ada", "prod", "", plan.Change))
+		l.must(l.Pools.Set(ctx, "ada", "prod", "", plan.Change))
 		if g := l.group(); g.Count != 1 || g.ReplaceAfter != "1h" {
 			t.Errorf("want both changes: %+v", g)
 		}
@@ -211,8 +212,8 @@ func TestAMemberThatIsTakenOverIsNoLongerSaidToStay(t *testing.T) {
 		l.must(nil, err)
 		l.Sim.Cloud.SetLabels(l.Machine(t, "old"), map[string]string{provider.ManagerLabel: manager, provider.OrderLabel: "lost"})
 		l.set(groupOf(1, "old"))
-		l.must(l.Manager.TakeOverLeftover(ctx, "ada", "cloud", l.Server(t, "old").ProviderID, client.LeftoverConsent{Name: "old"}))
-		plan, err := l.Manager.PreviewWorkerGroup(ctx, "prod", "", client.WorkerGroupChange{Count: new(0)})
+		l.must(l.Orphans.Adopt(ctx, "ada", "cloud", l.Server(t, "old").ProviderID, client.LeftoverConsent{Name: "old"}))
+		plan, err := l.Pools.Preview(ctx, "prod", "", client.WorkerGroupChange{Count: new(0)})
 		if text := strings.Join(plan.Does, " "); !strings.Contains(text, "old (ready) will be deleted") || len(l.group().Members) != 1 {
 			t.Errorf("the plan says %q of %+v, %v", text, l.group(), err)
 		}
@@ -275,7 +276,7 @@ func TestADeadWorkerIsReplacedOnlyIfAllElseIsWell(t *testing.T) {
 
 		// With approvals, nobody deletes alone: neither a person nor the manager.
 		l.must(nil, l.Store.Edit(ctx, "require approval", nil, func(e *store.Edit) error { return e.RequireApproval(ctx, op.ClusterID, true) }))
-		_, err = l.Manager.SetWorkerGroup(ctx, "ada", "prod", "", client.WorkerGroupChange{GroupConsent: client.GroupConsent{Remove: []string{"old"}}})
+		_, err = l.Pools.Set(ctx, "ada", "prod", "", client.WorkerGroupChange{GroupConsent: client.GroupConsent{Remove: []string{"old"}}})
 		operationtest.WantError(t, "one less", err, "approval", "")
 		l.hang("prod-worker-3", true)
 		l.must(nil, l.Ops.Approve(ctx, "ada", l.waitForQuestion().ID, "keep"))
@@ -356,7 +357,7 @@ func (l *groupLab) startSecondReplica() {
 	go func() {
 		defer close(done)
 		for ctx.Err() == nil {
-			_ = l.Cloud.KeepGroups(ctx, l.Ops.Paced(4*roundInterval)) // the first replica logs errors
+			_ = l.Pools.ReconcileAll(ctx, l.Ops.Paced(4*roundInterval)) // the first replica logs errors
 			time.Sleep(l.Ops.Paced(2 * roundInterval))
 		}
 	}()

@@ -32,11 +32,11 @@ func TestAPoolNeitherChoosesNorBuysWithoutKubernetes(t *testing.T) {
 		l.cutOffFromKubernetes(true)
 
 		for _, count := range []int{1, 3} {
-			_, err := l.Manager.PreviewWorkerGroup(t.Context(), "prod", "", client.WorkerGroupChange{Count: &count})
+			_, err := l.Pools.Preview(t.Context(), "prod", "", client.WorkerGroupChange{Count: &count})
 			wantCause(t, "a new count", err, fleet.CodeAPIUnreachable)
 		}
 		named := client.WorkerGroupChange{GroupConsent: client.GroupConsent{Remove: []string{"prod-worker-1"}}}
-		l.must(l.Manager.PreviewWorkerGroup(t.Context(), "prod", "", named))
+		l.must(l.Pools.Preview(t.Context(), "prod", "", named))
 	})
 }
 
@@ -46,11 +46,11 @@ func TestAScaleDownAsksBeforeItDeletesAVolumeThatCameAfterItsPlan(t *testing.T) 
 		l.set(groupOf(1))
 		l.settle("1 of 1")
 		empty := client.WorkerGroupChange{Count: new(0)}
-		plan, err := l.Manager.PreviewWorkerGroup(t.Context(), "prod", "", empty)
+		plan, err := l.Pools.Preview(t.Context(), "prod", "", empty)
 		l.must(nil, err)
 
 		l.addLocalVolume("prod-worker-1")
-		l.must(l.Manager.SetWorkerGroup(t.Context(), "ada", "prod", "", plan.Change))
+		l.must(l.Pools.Set(t.Context(), "ada", "prod", "", plan.Change))
 		l.passUntil("the removal to stop", func() bool {
 			all := l.operationsOf(verb.Destroy.Kind)
 			return len(all) > 0 && (all[0].State == fleet.Asking || all[0].State.IsFinal())
@@ -63,7 +63,7 @@ func TestAScaleDownAsksBeforeItDeletesAVolumeThatCameAfterItsPlan(t *testing.T) 
 		l.settle("1 of 1")
 		l.wantLedger("1")
 
-		l.must(l.Manager.SetWorkerGroup(t.Context(), "ada", "prod", "", plan.Change))
+		l.must(l.Pools.Set(t.Context(), "ada", "prod", "", plan.Change))
 		l.passUntil("a question", func() bool { return l.operationsOf(verb.Destroy.Kind)[0].State == fleet.Asking })
 		l.must(nil, l.Ops.Approve(t.Context(), "ada", l.operationsOf(verb.Destroy.Kind)[0].ID, "prod-worker-1"))
 		l.settle("0 of 0")
@@ -78,7 +78,7 @@ func TestAScaleDownNamesTheClaimsThatItGivesUp(t *testing.T) {
 		l.settle("2 of 2")
 		l.addLocalVolume("prod-worker-1")
 
-		plan, err := l.Manager.PreviewWorkerGroup(t.Context(), "prod", "", client.WorkerGroupChange{Count: new(1)})
+		plan, err := l.Pools.Preview(t.Context(), "prod", "", client.WorkerGroupChange{Count: new(1)})
 		if err != nil || !slices.Equal(plan.Change.Remove, []string{"old"}) || len(plan.HoldData) > 0 {
 			t.Errorf("one less removes %v, of which %v hold data: %v", plan.Change.Remove, plan.HoldData, err)
 		}

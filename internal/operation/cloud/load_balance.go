@@ -9,7 +9,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
-	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/manage/cloudproject"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/balancer"
 	"github.com/talos-manager/talos-manager/internal/operation/cluster"
@@ -109,8 +109,8 @@ func (o *Operations) placeBalancer(
 	return order, nil
 }
 
-func (o *Operations) openProject(ctx context.Context, accountID string) (*manage.Project, provider.Catalog, error) {
-	project, err := manage.OpenProject(ctx, o.Store, o.Drivers, accountID)
+func (o *Operations) openProject(ctx context.Context, accountID string) (*cloudproject.Project, provider.Catalog, error) {
+	project, err := cloudproject.Open(ctx, o.Store, o.Drivers, accountID)
 	if err != nil {
 		return nil, provider.Catalog{}, err
 	}

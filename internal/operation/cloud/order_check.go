@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
 )
 
@@ -67,7 +66,7 @@ func (p *pass) passesPreflight(ctx context.Context, driver provider.CloudDriver,
 }
 
 func (p *pass) preflightOrder(ctx context.Context, driver provider.CloudDriver, order fleet.Order) (ready bool, err error) {
-	purchase := manage.Purchase{OrderSpec: order.OrderSpec, Name: order.Name, AccountID: order.AccountID, Driver: driver}
+	purchase := Purchase{OrderSpec: order.OrderSpec, Name: order.Name, AccountID: order.AccountID, Driver: driver}
 	if purchase.Cluster, err = p.Store.Cluster(ctx, order.ClusterID); err != nil {
 		return false, err
 	}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -159,7 +158,7 @@ func limitError(refusal *provider.NotCreatedError) error {
 	if e, ok := errors.AsType[*fleet.Error](refusal.Err); ok && e.Err != nil {
 		cause = e.Err
 	}
-	return fleet.Errorf(fleet.Refused, "the project's limit is reached: %v; raise it at %s", cause, manage.LimitsURL)
+	return fleet.Errorf(fleet.Refused, "the project's limit is reached: %v; raise it at %s", cause, LimitsURL)
 }
 
 // send makes one call. The order is stored as sent before, and stays so unless every try so far has certainly made no server.

@@ -9,7 +9,6 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -31,7 +30,7 @@ func (o *Operations) replacedOrders(ctx context.Context, clusterID string, n cli
 // replaceOrders drops the orders that a quote replaces. A new control plane also resumes the one that waits for it.
 func (o *Operations) replaceOrders(ctx context.Context, e *store.Edit, actor string, q quote) error {
 	for _, order := range q.replaced {
-		err := manage.WithdrawOrder(ctx, e, order, o.Now())
+		err := WithdrawOrder(ctx, e, order, o.Now())
 		if errors.Is(err, store.ErrStale) {
 			return fleet.Errorf(fleet.Conflict, "the order for %s has just changed, so nothing was ordered", order.Name).
 				WithHint("check the orders, and try again: %s", fleet.Command("server orders", ""))

@@ -9,7 +9,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/remote/kube"
@@ -36,7 +35,7 @@ const diskBytesPerGB = 1_024_000_000
 
 // CheckPurchase refuses a server that could not join its cluster. It accepts an image that the factory is still
 // building, because the order waits for that image before it is sent.
-func (o *Operations) CheckPurchase(ctx context.Context, p manage.Purchase) error {
+func (o *Operations) CheckPurchase(ctx context.Context, p Purchase) error {
 	if _, err := o.preflight(ctx, p); err != nil {
 		return err
 	}
@@ -44,7 +43,7 @@ func (o *Operations) CheckPurchase(ctx context.Context, p manage.Purchase) error
 }
 
 // checkClusterAnswers refuses a worker for a cluster that is down. A control plane may be what its recovery needs.
-func (o *Operations) checkClusterAnswers(ctx context.Context, p manage.Purchase) error {
+func (o *Operations) checkClusterAnswers(ctx context.Context, p Purchase) error {
 	c := p.Cluster
 	if c.BootstrappedAt.IsZero() || p.Role == fleet.ControlPlane || p.WithControlPlane {
 		return nil
@@ -64,26 +63,8 @@ func (o *Operations) checkClusterAnswers(ctx context.Context, p manage.Purchase)
 		WithHint("new servers need it to join. Find the cause: %s", fleet.Command("cluster health", c.Name))
 }
 
-// checkNextMember lets a node pool hold and alert before it orders or replaces a server that could not join. It ignores
-// errors that may pass, which the order retries and reports.
-func (o *Operations) checkNextMember(ctx context.Context, f groupFacts) error {
-	driver, err := o.Drivers.Driver(ctx, f.group.AccountID)
-	if err != nil {
-		return err
-	}
-	p, err := o.Manager.PoolPurchase(ctx, driver, f.cluster, f.group)
-	if err != nil {
-		return err
-	}
-	err = o.CheckPurchase(ctx, p)
-	if kind := fleet.KindOf(err); kind == fleet.Invalid || kind == fleet.Refused || kind == fleet.NotFound {
-		return err
-	}
-	return nil
-}
-
 // preflight assigns a stand-in for the server in a copy of the records, and runs the checks of an install on it.
-func (o *Operations) preflight(ctx context.Context, p manage.Purchase) (imageReady bool, err error) {
+func (o *Operations) preflight(ctx context.Context, p Purchase) (imageReady bool, err error) {
 	s, err := standInServer(p)
 	if err != nil {
 		return false, err
@@ -104,7 +85,7 @@ func (o *Operations) preflight(ctx context.Context, p manage.Purchase) (imageRea
 }
 
 // standInServer returns the record that a new server has at the start of its install, with the hardware of its type.
-func standInServer(p manage.Purchase) (fleet.Server, error) {
+func standInServer(p Purchase) (fleet.Server, error) {
 	offers, err := p.Catalog.FindOffers(p.Type, p.Locations)
 	if err != nil {
 		return fleet.Server{}, err
@@ -129,7 +110,7 @@ func standInServer(p manage.Purchase) (fleet.Server, error) {
 }
 
 // stageServer returns the records as they are once an order has assigned its server.
-func (o *Operations) stageServer(ctx context.Context, p manage.Purchase, s *fleet.Server) (records *store.Records, err error) {
+func (o *Operations) stageServer(ctx context.Context, p Purchase, s *fleet.Server) (records *store.Records, err error) {
 	if records = p.Records; records == nil {
 		if records, err = o.Renderer.Records(rights.Unscoped(ctx)); err != nil { // errors are redacted with all secrets
 			return nil, err
@@ -151,7 +132,7 @@ func (o *Operations) stageServer(ctx context.Context, p manage.Purchase, s *flee
 }
 
 // stageNetwork is useNetwork for a stand-in.
-func (o *Operations) stageNetwork(ctx context.Context, p manage.Purchase, records *store.Records, s *fleet.Server) (err error) {
+func (o *Operations) stageNetwork(ctx context.Context, p Purchase, records *store.Records, s *fleet.Server) (err error) {
 	if s.Assignment.PrivateIP, err = examplePrivateIP(ctx, p); err != nil {
 		return err
 	}
@@ -174,7 +155,7 @@ func (o *Operations) stageNetwork(ctx context.Context, p manage.Purchase, record
 }
 
 // examplePrivateIP returns an address in the subnet that new servers of the cluster join.
-func examplePrivateIP(ctx context.Context, p manage.Purchase) (string, error) {
+func examplePrivateIP(ctx context.Context, p Purchase) (string, error) {
 	if p.Cluster.AwaitsNetwork() {
 		return netip.MustParsePrefix(fleet.NewNetworkSubnet).Addr().Next().String(), nil
 	}
@@ -197,7 +178,7 @@ func examplePrivateIP(ctx context.Context, p manage.Purchase) (string, error) {
 }
 
 // explainPreflight says that nothing was bought, and adds a remedy that needs no server.
-func explainPreflight(p manage.Purchase, err error) error {
+func explainPreflight(p Purchase, err error) error {
 	if err == nil {
 		return nil
 	}

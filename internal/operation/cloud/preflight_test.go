@@ -49,7 +49,7 @@ func (s *shop) joinNetwork(subnet string) {
 
 func (s *shop) refusalsOf(documents ...string) (text string) {
 	files := client.FleetFiles{Files: []client.File{{Name: "fleet.yaml", Text: strings.Join(documents, "\n---\n")}}}
-	for _, refusal := range managetest.OK(s.Manager.PlanFiles(s.t.Context(), files))(s.t).Refusals {
+	for _, refusal := range managetest.OK(s.Files.Plan(s.t.Context(), files))(s.t).Refusals {
 		text += refusal.Message
 	}
 	return text
@@ -87,7 +87,7 @@ func TestNoPathBuysAServerThatCannotJoin(t *testing.T) {
 				_, err := s.Cloud.Quote(t.Context(), n)
 				operationtest.WantError(t, "quote", err, want, "")
 				pool := client.WorkerGroupChange{Type: n.Type, Locations: n.Locations, Count: new(1)}
-				_, err = s.Manager.PreviewWorkerGroup(t.Context(), "prod", "", pool)
+				_, err = s.Pools.Preview(t.Context(), "prod", "", pool)
 				operationtest.WantError(t, "pool", err, want, "")
 				if got := s.refusalsOf(poolDocument); !strings.Contains(got, want) {
 					t.Errorf("files: %q", got)

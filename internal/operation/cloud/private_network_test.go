@@ -105,7 +105,7 @@ func TestDedicatedServersJoinThroughTheVSwitch(t *testing.T) {
 		}
 
 		file := client.File{Name: "db.yaml", Text: "kind: Server\nname: db-1\ncluster: prod\n"}
-		l.must(l.Manager.ApplyFiles(ctx, "test", client.FleetFiles{Files: []client.File{file}}))
+		l.must(l.Files.Apply(ctx, "test", client.FleetFiles{Files: []client.File{file}}))
 		l.wantAddress("db-1", l.Server(t, "db-1").Assignment.PrivateIP) // a file need not repeat it
 
 		db.CutPower()

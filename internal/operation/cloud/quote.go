@@ -54,7 +54,7 @@ func (o *Operations) quote(ctx context.Context, n client.NewServers) (q quote, e
 	if err != nil {
 		return q, err
 	}
-	p := manage.Purchase{Cluster: c, AccountID: a.ID, WithControlPlane: n.ControlPlanes > 0}
+	p := Purchase{Cluster: c, AccountID: a.ID, WithControlPlane: n.ControlPlanes > 0}
 	if p.Driver, err = o.CloudDriver(ctx, a.ID); err != nil {
 		return q, err
 	}
@@ -146,7 +146,7 @@ func (o *Operations) clusterFor(ctx context.Context, n client.NewServers) (fleet
 	return fleet.Cluster{}, fleet.Errorf(fleet.Invalid, "there are %d clusters", len(all)).WithHint("specify one: --cluster %s", all[0].Name).WithSuggestedField("cluster")
 }
 
-func (o *Operations) addToQuote(ctx context.Context, q *quote, p manage.Purchase, b Batch) error {
+func (o *Operations) addToQuote(ctx context.Context, q *quote, p Purchase, b Batch) error {
 	offers, err := p.Catalog.FindOffers(b.Type, b.Locations)
 	if err != nil {
 		return err
@@ -192,7 +192,7 @@ func (o *Operations) addToQuote(ctx context.Context, q *quote, p manage.Purchase
 }
 
 // controlPlaneNotes warns if the added control planes give less availability than users expect.
-func controlPlaneNotes(p manage.Purchase, planes controlPlanes, added []client.QuotedServer) (notes []string) {
+func controlPlaneNotes(p Purchase, planes controlPlanes, added []client.QuotedServer) (notes []string) {
 	c := p.Cluster
 	if len(added) == 0 {
 		return nil
@@ -260,7 +260,7 @@ func describeLimits(catalog provider.Catalog, servers []client.QuotedServer, res
 	add(len(servers)+balancers, "IPv4 address", "IPv4 addresses")
 	add(len(servers)+balancers, "IPv6 network", "IPv6 networks") // Primary IPs too
 	add(balancers, "load balancer", "load balancers")
-	return "Your Hetzner limits must leave room for " + strings.Join(parts, ", ") + ": " + manage.LimitsURL
+	return "Your Hetzner limits must leave room for " + strings.Join(parts, ", ") + ": " + LimitsURL
 }
 
 // volumeNotes warns if a pod with a Cloud volume could not move to another worker of a new cluster.

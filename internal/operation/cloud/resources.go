@@ -8,7 +8,7 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/manage/cloudproject"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
@@ -18,7 +18,7 @@ const networkNote = "The private network holds up to 100 servers, from this proj
 
 // quoteResources adds the network and the load balancer to q, and links p.Cluster to them. That includes a resource
 // that an earlier request has ordered in vain, because it is created before the next server.
-func (o *Operations) quoteResources(ctx context.Context, q *quote, p *manage.Purchase, n client.NewServers) error {
+func (o *Operations) quoteResources(ctx context.Context, q *quote, p *Purchase, n client.NewServers) error {
 	c := &p.Cluster
 	deleted, err := o.findDeletedResources(ctx, *c)
 	if err != nil {
@@ -37,7 +37,7 @@ func (o *Operations) quoteResources(ctx context.Context, q *quote, p *manage.Pur
 	if err != nil {
 		return err
 	}
-	project, err := manage.OpenProject(ctx, o.Store, o.Drivers, p.AccountID)
+	project, err := cloudproject.Open(ctx, o.Store, o.Drivers, p.AccountID)
 	if err != nil {
 		return err
 	}
@@ -161,7 +161,7 @@ func (p *pass) createResources(ctx context.Context, server fleet.Order) error {
 		if err != nil {
 			return err
 		}
-		project, err := manage.OpenProject(ctx, p.Store, p.Drivers, order.AccountID)
+		project, err := cloudproject.Open(ctx, p.Store, p.Drivers, order.AccountID)
 		if err != nil {
 			return err
 		}

@@ -9,9 +9,10 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
-	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/manage/cloudproject"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/balancer"
+	"github.com/talos-manager/talos-manager/internal/operation/teardown"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -87,7 +88,7 @@ func stepsIf(needed func(destroyPlan) bool, steps []workflow.Step) []workflow.St
 }
 
 func (o *Operations) checkDestroy(ctx context.Context, req operation.Request) error {
-	own, err := o.ownershipOf(ctx, req.Server)
+	own, err := o.servers.OwnershipOf(ctx, req.Server)
 	if err != nil {
 		return err
 	}
@@ -95,18 +96,18 @@ func (o *Operations) checkDestroy(ctx context.Context, req operation.Request) er
 }
 
 // checkCanDestroy refuses a protected server, and whatever a leave would refuse.
-func (o *Operations) checkCanDestroy(ctx context.Context, req operation.Request, own ownership) error {
+func (o *Operations) checkCanDestroy(ctx context.Context, req operation.Request, own teardown.Ownership) error {
 	s, lost := req.Server, isDeclaredLost(req)
-	if err := own.checkUnprotected(); err != nil {
+	if err := own.CheckUnprotected(); err != nil {
 		return err
 	}
 	if err := o.checkNotInUse(ctx, req, own); err != nil {
 		return err
 	}
 	switch {
-	case !own.ours && !s.IsNode():
-		return fleet.Errorf(fleet.Refused, "server %s is not a node, and cannot be deleted: %s", s.Name, own.whyNot).WithHint("if it is no longer needed, delete or cancel it at its provider")
-	case !own.ours:
+	case !own.Ours && !s.IsNode():
+		return fleet.Errorf(fleet.Refused, "server %s is not a node, and cannot be deleted: %s", s.Name, own.WhyNot).WithHint("if it is no longer needed, delete or cancel it at its provider")
+	case !own.Ours:
 		return o.checkLeave(ctx, req)
 	case !s.IsNode() && s.Assignment.Assigned():
 		return o.checkNeverJoinedEtcd(ctx, req)
@@ -114,7 +115,7 @@ func (o *Operations) checkCanDestroy(ctx context.Context, req operation.Request,
 		return nil
 	}
 
-	if !own.gone {
+	if !own.Gone {
 		gracefulHint := fleet.Advicef("drain it first: %s", fleet.Command("server destroy", s.Ref()))
 		lostHint := fleet.Advicef("To delete it without draining: %s", fleet.Command("server destroy", s.Ref(), "--lost"))
 		err := o.checkLostFlag(ctx, s, lost, gracefulHint, lostHint)
@@ -144,18 +145,18 @@ func (o *Operations) checkNeverJoinedEtcd(ctx context.Context, req operation.Req
 // destroyQuestion says whether the server is deleted or only let go of, what is lost, and what goes on costing money.
 func (o *Operations) destroyQuestion(ctx context.Context, req operation.Request) (fleet.Question, error) {
 	s := req.Server
-	own, err := o.ownershipOf(ctx, s)
+	own, err := o.servers.OwnershipOf(ctx, s)
 	if err != nil {
 		return fleet.Question{}, err
 	}
-	if !own.ours {
+	if !own.Ours {
 		q, err := o.describeLeave(ctx, req)
-		q.Text += req.Warn(fmt.Sprintf("The server is NOT deleted: %s. %s", own.whyNot, o.describePayer(ctx, s)))
+		q.Text += req.Warn(fmt.Sprintf("The server is NOT deleted: %s. %s", own.WhyNot, o.describePayer(ctx, s)))
 		return o.withGroupWarning(ctx, req, q, err)
 	}
 
 	q := fleet.Question{Title: fmt.Sprintf("Delete server %s at Hetzner?", s.Name), Answers: []string{s.Name}}
-	if own.gone {
+	if own.Gone {
 		q.Title = fmt.Sprintf("Remove server %s, which no longer exists at Hetzner?", s.Name)
 	}
 	loss, err := o.describeDeletion(ctx, req, own)
@@ -166,25 +167,25 @@ func (o *Operations) destroyQuestion(ctx context.Context, req operation.Request)
 	if err != nil {
 		return q, err
 	}
-	stays, err := own.resources(ctx)
-	q.Text = q.Title + loss + etcdText + endpointMoveText(req) + req.Warn(describeStaying(stays))
+	stays, err := own.Resources(ctx)
+	q.Text = q.Title + loss + etcdText + endpointMoveText(req) + req.Warn(teardown.DescribeStaying(stays))
 	return o.withGroupWarning(ctx, req, q, err)
 }
 
 // describeDeletion describes, with a leading space, what happens to the server's data and pods.
-func (o *Operations) describeDeletion(ctx context.Context, req operation.Request, own ownership) (string, error) {
+func (o *Operations) describeDeletion(ctx context.Context, req operation.Request, own teardown.Ownership) (string, error) {
 	s, text := req.Server, " Its disk, local volumes, backups and IP addresses are permanently lost."
 	switch {
-	case own.gone && s.Assignment.Assigned():
+	case own.Gone && s.Assignment.Assigned():
 		return " Its node is deleted from cluster " + req.Cluster.Name + ".", nil
-	case own.gone:
+	case own.Gone:
 		return "", nil
 	case !s.IsNode():
 		if o.Prober.Talos(ctx, s).Configured {
 			text += req.Warn("It runs Talos with a machine config, and may be a node that the manager does not know. It is not drained, and does not leave etcd.")
 		}
 		return text, nil
-	case !needsDrain(req) || o.isAlreadyWiped(ctx, req):
+	case !needsDrain(req) || o.IsAlreadyWiped(ctx, req):
 		return text + " It leaves cluster " + req.Cluster.Name + " without being drained." + o.previewClaims(ctx, req, stopOf(req)), nil
 	}
 	pods, err := o.previewPods(ctx, req, stopOf(req))
@@ -197,14 +198,14 @@ func (o *Operations) planDestroy(ctx context.Context, run *workflow.Run, req ope
 	if err := operation.CheckSameCluster(run.Operation(), s); err != nil {
 		return err
 	}
-	own, err := o.ownershipOf(ctx, s)
+	own, err := o.servers.OwnershipOf(ctx, s)
 	if err != nil {
 		return err
 	}
 	if err := o.checkCanDestroy(ctx, req, own); err != nil {
 		return err
 	}
-	if own.ours {
+	if own.Ours {
 		if err := o.CheckNotStale(ctx, run, s.AccountID); err != nil {
 			return err
 		}
@@ -213,13 +214,13 @@ func (o *Operations) planDestroy(ctx context.Context, run *workflow.Run, req ope
 	if err != nil {
 		return err
 	}
-	if earlier.Name != "" && !earlier.Ours && own.ours {
+	if earlier.Name != "" && !earlier.Ours && own.Ours {
 		return fleet.Errorf(fleet.Refused, "server %s would now be deleted, but only detaching it was confirmed", s.Name).WithHint("destroy it again to confirm the deletion")
 	}
 
 	p := destroyPlan{
-		Name: s.Name, OrderID: own.order.ID, StateBefore: cmp.Or(earlier.StateBefore, own.order.State),
-		Ours: own.ours, Gone: own.gone, Node: s.IsNode(), ControlPlane: operation.HasVote(req), Stays: earlier.Stays,
+		Name: s.Name, OrderID: own.Order.ID, StateBefore: cmp.Or(earlier.StateBefore, own.Order.State),
+		Ours: own.Ours, Gone: own.Gone, Node: s.IsNode(), ControlPlane: operation.HasVote(req), Stays: earlier.Stays,
 	}
 	if err := destroyPlanKey.Set(ctx, run, p); err != nil {
 		return err
@@ -227,7 +228,7 @@ func (o *Operations) planDestroy(ctx context.Context, run *workflow.Run, req ope
 	if err := o.saveOldEndpoint(ctx, run); err != nil {
 		return err
 	}
-	return o.moveOrder(ctx, p.OrderID, fleet.OrderLeaving, fleet.OrderCreated, fleet.OrderJoined)
+	return o.servers.MoveOrder(ctx, p.OrderID, fleet.OrderLeaving, fleet.OrderCreated, fleet.OrderJoined)
 }
 
 // requestAfterLeave returns the request of the operation. Once a server is deleted, another one may answer at its address, so the
@@ -266,29 +267,29 @@ func (o *Operations) deleteServer(ctx context.Context, run *workflow.Run) error 
 	if err != nil || !p.Ours {
 		return run.NotNeeded(err)
 	}
-	return o.deleteOrdered(ctx, run, p.OrderID, func(own ownership) error {
+	return o.servers.DeleteOrdered(ctx, run, p.OrderID, func(own teardown.Ownership) error {
 		req, err := o.RequestOf(ctx, run)
 		if err != nil {
 			return err
 		}
-		if own.order.State != fleet.OrderDeleting && p.Node {
+		if own.Order.State != fleet.OrderDeleting && p.Node {
 			if err := o.checkStillLost(ctx, req); err != nil {
 				return err
 			}
 		}
-		if own.order.State != fleet.OrderDeleting && p.isLiveNode() && !p.wipes() {
+		if own.Order.State != fleet.OrderDeleting && p.isLiveNode() && !p.wipes() {
 			if err := o.checkWorkloads(ctx, run, req, stopOf(req)); err != nil {
 				return err
 			}
 		}
-		stays, err := own.resources(ctx)
+		stays, err := own.Resources(ctx)
 		if err != nil {
 			return err
 		}
 		if err := o.checkNotInUse(ctx, req, own); err != nil {
 			return err
 		}
-		p.Stays = unionOfResources(p.Stays, stays)
+		p.Stays = teardown.UnionOfResources(p.Stays, stays)
 		return destroyPlanKey.Set(ctx, run, p)
 	})
 }
@@ -322,11 +323,11 @@ func (o *Operations) finishDestroy(ctx context.Context, run *workflow.Run) error
 		return err
 	}
 
-	if err := o.forgetServer(ctx, run, run.Operation().ServerID, p.Name); err != nil {
+	if err := o.servers.ForgetServer(ctx, run, run.Operation().ServerID, p.Name); err != nil {
 		return err
 	}
 	run.SetOutcome(p.Name + " is deleted")
-	return o.tidyUp(ctx, run, []string{p.OrderID}, p.Stays)
+	return o.servers.TidyUp(ctx, run, []string{p.OrderID}, p.Stays)
 }
 
 // keepServer undoes what a stopped destruction can: a server that is neither wiped nor deleted counts again, and takes pods.
@@ -335,13 +336,13 @@ func (o *Operations) keepServer(ctx context.Context, run *workflow.Run) error {
 	if err != nil || p.Name == "" || p.Gone {
 		return err
 	}
-	order, err := o.orderByID(ctx, p.OrderID)
+	order, err := o.servers.OrderByID(ctx, p.OrderID)
 	if err != nil || p.Ours && order.State != fleet.OrderLeaving && order.State != p.StateBefore {
 		return err
 	}
 	downtime, err := downtimeKey.Get(run)
 	if err == nil && downtime.RequestedAt.IsZero() {
-		err = o.moveOrder(ctx, p.OrderID, p.StateBefore, fleet.OrderLeaving)
+		err = o.servers.MoveOrder(ctx, p.OrderID, p.StateBefore, fleet.OrderLeaving)
 	}
 	releaseErr := o.releaseCordonUnlessWiping(ctx, run) // even after an error
 	return cmp.Or(err, releaseErr)
@@ -355,7 +356,7 @@ func (o *Operations) destroyRetryPoint(
 	if !operation.HasReachedStep(op, inspectServerStep) { // it has not been confirmed yet
 		return "", nil, nil
 	}
-	order, err := manage.OrderOfServer(ctx, o.Store, s)
+	order, err := cloudproject.OrderOfServer(ctx, o.Store, s)
 	if err != nil {
 		return "", nil, err
 	}
@@ -364,7 +365,7 @@ func (o *Operations) destroyRetryPoint(
 		return "", nil, err
 	}
 
-	values := []workflow.Edit{retryChildKey.To(true)}
+	values := []workflow.Edit{operation.RetryChildKey.To(true)}
 	hasLeft := slices.ContainsFunc(o.afterLeaveSteps(), func(st workflow.Step) bool { return st.Name == op.Step })
 	mayHavePods := op.Step == deleteServerStep && order.State.IsOpen() && s.Assignment.Role != fleet.ControlPlane
 	switch {
@@ -377,4 +378,16 @@ func (o *Operations) destroyRetryPoint(
 	}
 	values = append(values, clearDowntime()...)
 	return inspectServerStep, values, nil
+}
+
+// describePayer returns a sentence about who pays for a server that is let go of.
+func (o *Operations) describePayer(ctx context.Context, s fleet.Server) string {
+	a, err := o.Store.Account(ctx, s.AccountID)
+	switch {
+	case !s.MissingAt.IsZero():
+		return "Its account no longer lists it."
+	case err != nil || s.Provider == fleet.Manual:
+		return "It keeps running, and its owner is still billed."
+	}
+	return "It keeps running, and account " + a.Name + " is billed until you cancel it at Hetzner."
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet/condition"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/manage/cloudproject"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
 	"github.com/talos-manager/talos-manager/internal/simulator/hetzner"
@@ -67,7 +68,7 @@ func (l cloudLab) own(names ...string) {
 }
 
 func (l cloudLab) takeOver(name string) error {
-	_, err := l.Manager.TakeOverLeftover(l.t.Context(), "test", "cloud", strconv.FormatInt(l.Machine(l.t, name).Number, 10), client.LeftoverConsent{Name: name})
+	_, err := l.Orphans.Adopt(l.t.Context(), "test", "cloud", strconv.FormatInt(l.Machine(l.t, name).Number, 10), client.LeftoverConsent{Name: name})
 	return err
 }
 
@@ -134,7 +135,7 @@ func (l cloudLab) wantForgotten(names ...string) {
 
 func (l cloudLab) leftovers() (lines []string) {
 	l.t.Helper()
-	all, err := l.Manager.Leftovers(l.t.Context(), client.LeftoverFilter{Account: "cloud"})
+	all, err := l.Orphans.List(l.t.Context(), client.LeftoverFilter{Account: "cloud"})
 	l.must(err)
 	for _, item := range all.Items {
 		lines = append(lines, item.Kind+" "+item.Name+" "+item.Net)
@@ -259,7 +260,7 @@ func TestServersWithoutAnOrderAreListedAndNotDeleted(t *testing.T) {
 		l.label("worker-1", "order-worker-1", l.manager)
 		l.label("worker-2", "order-worker-2", l.manager)
 		l.label("theirs", "order-theirs", "another")
-		project, err := manage.OpenProject(ctx, l.Store, l.Lab, "cloud")
+		project, err := cloudproject.Open(ctx, l.Store, l.Lab, "cloud")
 		l.must(err)
 		alerts := func() int {
 			causes, err := manage.LoadCauses(ctx, l.Store, "")

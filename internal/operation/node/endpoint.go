@@ -73,7 +73,7 @@ func (o *Operations) moveEndpoint(ctx context.Context, run *workflow.Run) error 
 			return err
 		}
 	}
-	op, err := o.ensureChild(ctx, run, workflow.Request{Kind: verb.Endpoint.Kind, Key: "endpoint", ClusterID: cluster.ID, Input: map[string]string{"endpoint": state.NewEndpoint}}, cluster.Name)
+	op, err := operation.EnsureChild(ctx, o.Runner, run, workflow.Request{Kind: verb.Endpoint.Kind, Key: "endpoint", ClusterID: cluster.ID, Input: map[string]string{"endpoint": state.NewEndpoint}}, cluster.Name)
 	if err != nil || op.State == fleet.Succeeded {
 		return err
 	}

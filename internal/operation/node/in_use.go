@@ -7,20 +7,21 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/teardown"
 )
 
 // checkNotInUse refuses to destroy a server that may be in use although the records say otherwise.
-func (o *Operations) checkNotInUse(ctx context.Context, req operation.Request, own ownership) error {
+func (o *Operations) checkNotInUse(ctx context.Context, req operation.Request, own teardown.Ownership) error {
 	s := req.Server
-	if own.ours && !own.gone && !s.Assignment.Assigned() && own.listed.Power != fleet.PowerOff {
+	if own.Ours && !own.Gone && !s.Assignment.Assigned() && own.Listed.Power != fleet.PowerOff {
 		if err := o.checkNoUnrecordedNode(ctx, s, isDeclaredLost(req)); err != nil {
 			return err
 		}
 	}
-	if req.Actor != operation.PoolActor || own.gone || o.Prober.Talos(ctx, s).Err != nil || o.IsDeletedAtProvider(ctx, s) {
+	if req.Actor != operation.PoolActor || own.Gone || o.Prober.Talos(ctx, s).Err != nil || o.IsDeletedAtProvider(ctx, s) {
 		return nil
 	}
-	if hasJoined := s.State == fleet.Ready || s.State == fleet.Unhealthy || own.order.State == fleet.OrderJoined; !hasJoined {
+	if hasJoined := s.State == fleet.Ready || s.State == fleet.Unhealthy || own.Order.State == fleet.OrderJoined; !hasJoined {
 		// A failed install leaves Talos in maintenance mode, or with this cluster's CA.
 		if !o.Prober.Talos(ctx, s).Configured || !o.InspectNode(ctx, &req.Cluster, s).OtherCluster {
 			return nil
@@ -66,5 +67,5 @@ func (o *Operations) isNodeOf(ctx context.Context, c fleet.Cluster, s fleet.Serv
 		return listed
 	}
 	_, err := o.IdentifyNode(ctx, &c, s)
-	return resultOfLogin(err)
+	return operation.ResultOfLogin(err)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/manage/cloudproject"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -131,7 +132,7 @@ func (o *Operations) leaveQuestion(ctx context.Context, req operation.Request) (
 	if !isDeclaredLost(req) {
 		q.Text += warnOfPrivateNetwork(req)
 	}
-	order, err := manage.OrderOfServer(ctx, o.Store, req.Server)
+	order, err := cloudproject.OrderOfServer(ctx, o.Store, req.Server)
 	if order.ID != "" && order.State.IsOpen() {
 		q.Text += req.Warn(fmt.Sprintf("The server is not deleted, and still costs about %s per month. To delete it: %s.", order.Agreed, fleet.Command("server destroy", req.Server.Ref())))
 	}
@@ -194,7 +195,7 @@ func (o *Operations) describeEtcdAfterLeave(ctx context.Context, req operation.R
 // describeWipe describes which volumes are deleted, which stay, and what happens to the pods.
 func (o *Operations) describeWipe(ctx context.Context, req operation.Request) (string, error) {
 	p, err := o.planWipe(ctx, req)
-	if err != nil && o.isAlreadyWiped(ctx, req) {
+	if err != nil && o.IsAlreadyWiped(ctx, req) {
 		return "It is already wiped and has no machine config. Nothing is deleted on it, and it is not drained.", nil
 	}
 	if err != nil {
@@ -221,7 +222,7 @@ func (o *Operations) describeWipe(ctx context.Context, req operation.Request) (s
 func (o *Operations) leaveRetryPoint(
 	ctx context.Context, op fleet.Operation, s fleet.Server,
 ) (string, []workflow.Edit, error) {
-	retryValues := []workflow.Edit{retryChildKey.To(true)}
+	retryValues := []workflow.Edit{operation.RetryChildKey.To(true)}
 	if slices.ContainsFunc(append(o.removeAndUnassignSteps(), o.moveEndpointStep()), func(st workflow.Step) bool { return st.Name == op.Step }) {
 		return "", retryValues, nil
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/firewalls"
 	"github.com/talos-manager/talos-manager/internal/operation/rollout"
+	"github.com/talos-manager/talos-manager/internal/operation/teardown"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
@@ -27,18 +28,22 @@ type Operations struct {
 	layers    *patches.Layers
 	rollouts  *rollout.Controller
 	firewalls *firewalls.Operations
+	servers   teardown.Servers
 }
 
 // New registers this package's operations with the runner.
 func New(runner *operation.Runner, fw *firewalls.Operations) *Operations {
-	o := &Operations{Runner: runner, layers: patches.New(runner.Renderer), rollouts: rollout.New(runner), firewalls: fw}
+	o := &Operations{
+		Runner: runner, layers: patches.New(runner.Renderer), rollouts: rollout.New(runner), firewalls: fw,
+		servers: teardown.NewServers(runner),
+	}
 	runner.Register(
 		o.rebootDefinition(), o.rebootClusterDefinition(), o.applyDefinition(), o.applyClusterDefinition(),
 		o.keepDefinition(), o.revertDefinition(), o.encryptDefinition(), o.encryptClusterDefinition(),
 		o.upgradeDefinition(), o.upgradeClusterDefinition(), o.upgradeKubernetesDefinition(),
 		o.rollbackDefinition(), o.cordonDefinition(), o.drainDefinition(), o.uncordonDefinition(),
 		o.shutdownDefinition(), o.powerDefinition(), o.renewEtcdDefinition(), o.resetDefinition(),
-		o.leaveDefinition(), o.destroyDefinition(), o.destroyClusterDefinition(), o.replaceDefinition(),
+		o.leaveDefinition(), o.destroyDefinition(), o.replaceDefinition(),
 	)
 	runner.Register(o.extensionDefinitions()...)
 	return o

@@ -123,21 +123,13 @@ func (o *Operations) requestPowerState(ctx context.Context, run *workflow.Run, s
 			kind = provider.HardReset
 		}
 	}
-	return o.sendProviderReset(ctx, run, s, driver, kind)
-}
-
-func (o *Operations) sendProviderReset(ctx context.Context, run *workflow.Run, s fleet.Server, driver provider.Driver, kind provider.Reset) error {
-	if err := o.ResetServer(ctx, s, driver, kind); err != nil {
-		return o.WaitIfBusy(err, "server "+s.Name+" to be available")
-	}
-	run.Log(ctx, "%s requested at %s%s", kind, s.Provider, operation.FormatResetCost(s.Provider, kind))
-	return nil
+	return operation.SendReset(ctx, o.Runner, run, s, driver, kind)
 }
 
 // waitUntilKnownOff waits for Kubernetes to notice that a node is off, if its board does not report the power state. Otherwise a
 // running node that only we cannot reach would be restarted.
 func (o *Operations) waitUntilKnownOff(ctx context.Context, s fleet.Server) error {
-	if power, err := o.queryPower(ctx, s); err != nil || power != fleet.PowerUnknown {
+	if power, err := operation.QueryPower(ctx, o.Runner, s); err != nil || power != fleet.PowerUnknown {
 		return err
 	}
 	k, err := o.Kubernetes(ctx, s.Assignment.ClusterID)
@@ -164,18 +156,5 @@ func (o *Operations) powerOnByHardReset(ctx context.Context, run *workflow.Run, 
 		run.Log(ctx, "the provider does not report %s as powered off: nothing was changed", s.Name)
 		return nil
 	}
-	return o.sendProviderReset(ctx, run, s, driver, provider.HardReset)
-}
-
-// queryPower returns the server's power state according to its provider, which may be unknown. A server that the provider no
-// longer lists counts as off.
-func (o *Operations) queryPower(ctx context.Context, s fleet.Server) (fleet.Power, error) {
-	if !s.MissingAt.IsZero() {
-		return fleet.PowerOff, nil
-	}
-	driver, err := o.Drivers.Driver(ctx, s.AccountID)
-	if err != nil {
-		return fleet.PowerUnknown, err
-	}
-	return driver.Power(ctx, s.ProviderID)
+	return operation.SendReset(ctx, o.Runner, run, s, driver, provider.HardReset)
 }

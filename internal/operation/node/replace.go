@@ -133,7 +133,7 @@ func (o *Operations) checkOldServer(ctx context.Context, req replaceRequest) err
 	gracefulHint := fleet.Advicef("replace it gracefully: %s", fleet.Command(verb.Replace.Command(), s.Ref(), verb.Replace.FormatArgs(graceful)...))
 	lostHint := fleet.Advicef("If the server is permanently lost: %s", commandWithFlag(req.Request, "--lost"))
 	if err := o.checkLostFlag(ctx, s, options.Lost, gracefulHint, lostHint); err != nil {
-		if !options.Lost && o.isAlreadyWiped(ctx, req.Request) { // it has no vote and cannot accept a new endpoint, so it must go first
+		if !options.Lost && o.IsAlreadyWiped(ctx, req.Request) { // it has no vote and cannot accept a new endpoint, so it must go first
 			return fleet.Errorf(fleet.Refused, "server %s is already wiped and has no machine config", s.Name).
 				WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("replace it as a lost server: %s", commandWithFlag(req.Request, "--lost"))
 		}
@@ -147,7 +147,7 @@ func (o *Operations) checkOldServer(ctx context.Context, req replaceRequest) err
 
 // checkNotPoweredOn refuses to reuse the name or address of a lost server that is on, because two nodes would have it.
 func (o *Operations) checkNotPoweredOn(ctx context.Context, s fleet.Server) error {
-	power, err := o.queryPower(ctx, s)
+	power, err := operation.QueryPower(ctx, o.Runner, s)
 	if err != nil || power != fleet.PowerOn {
 		return err
 	}
@@ -172,7 +172,7 @@ func (o *Operations) checkEtcdCanGrow(ctx context.Context, req operation.Request
 func (o *Operations) replaceRetryPoint(
 	ctx context.Context, op fleet.Operation, s fleet.Server,
 ) (string, []workflow.Edit, error) {
-	retryValues := []workflow.Edit{retryChildKey.To(true)}
+	retryValues := []workflow.Edit{operation.RetryChildKey.To(true)}
 	hasLeft := s.Assignment.ClusterID != op.ClusterID
 	isLeaving := slices.ContainsFunc(o.oldServerLeaveSteps(verb.ReplaceOptions{}), func(st workflow.Step) bool { return st.Name == op.Step })
 	if hasLeft || !isLeaving {

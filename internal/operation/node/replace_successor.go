@@ -14,7 +14,6 @@ import (
 
 const (
 	replaceStateKey workflow.Key[replaceState] = "succession"
-	retryChildKey   workflow.Key[bool]         = "again" // set to retry a child operation that has stopped
 )
 
 // replaceState stores what was decided when both servers were inspected. The old server's assignment is gone before the new one needs it.
@@ -134,7 +133,7 @@ func (o *Operations) installSuccessor(ctx context.Context, run *workflow.Run) er
 func (o *Operations) ensureInstallChild(ctx context.Context, run *workflow.Run, state replaceState, s fleet.Server) (fleet.Operation, error) {
 	input := operation.HeldInstall{Held: state.InstallHeld, Delivery: state.Delivery}
 	install := workflow.Request{Kind: verb.Install.Kind, Key: "install", ServerID: s.ID, ClusterID: run.Operation().ClusterID, Input: input}
-	return o.ensureChild(ctx, run, install, s.Name)
+	return operation.EnsureChild(ctx, o.Runner, run, install, s.Name)
 }
 
 // forwardInstallQuestion logs the install's open question once and waits for the answer. If there is no question, it returns pause.
@@ -184,37 +183,6 @@ func (o *Operations) waitUntilSuccessorCanTakeOver(ctx context.Context, run *wor
 		return err
 	}
 	return o.WaitForReadyQuietly(ctx, run, s, o.NotReadyReason)
-}
-
-// ensureChild starts or finds a child operation and returns it. A stopped child is retried once for each retry of this operation.
-func (o *Operations) ensureChild(ctx context.Context, run *workflow.Run, child workflow.Request, targetName string) (fleet.Operation, error) {
-	id, err := run.StartChild(ctx, child)
-	if fleet.KindOf(err) == fleet.Conflict {
-		return fleet.Operation{}, o.Wait("another operation on "+targetName+" to finish", operation.ChildPollInterval)
-	}
-	if err != nil {
-		return fleet.Operation{}, err
-	}
-	op, err := o.Store.Operation(ctx, id)
-	if err != nil || op.State != fleet.Failed && op.State != fleet.Cancelled {
-		return op, err
-	}
-
-	retry, err := retryChildKey.Get(run)
-	if err != nil {
-		return op, err
-	}
-	if retry {
-		if err := o.Retry(ctx, run.Operation().Actor, id); err != nil {
-			return op, err
-		}
-		if err := retryChildKey.Delete(ctx, run); err != nil {
-			return op, err
-		}
-		return o.Store.Operation(ctx, id)
-	}
-	return op, fleet.Errorf(fleet.Refused, "the %s of %s %s", verb.ByKind(op.Kind).Noun, targetName, operation.DescribeOutcome(op)).WithCause(op.Cause).
-		WithHint("see why: %s. Then continue: %s", fleet.Command("operation show", op.ID), operation.RetryCommand(run))
 }
 
 // labelSuccessor copies the labels and taints that users gave the old node. It keeps the labels and taints from the new node's

@@ -40,14 +40,6 @@ func (o *Operations) resetDefinition() operation.Definition {
 	}
 }
 
-// finalResetRequest returns the reset of a node whose cluster is being destroyed, so pods and quorum no longer matter.
-func finalResetRequest(s fleet.Server) workflow.Request {
-	return workflow.Request{
-		Kind: verb.Reset.Kind, Key: s.ID, ServerID: s.ID, ClusterID: s.Assignment.ClusterID,
-		Input: verb.ResetOptions{Confirmation: verb.Confirmation{Yes: true}, Pods: "stop", LoseQuorum: true},
-	}
-}
-
 // checkReset refuses a server that cannot be wiped or that the cluster cannot do without.
 func (o *Operations) checkReset(ctx context.Context, req resetRequest) error {
 	s, options := req.Server, req.Options
@@ -82,7 +74,7 @@ func (o *Operations) checkWipe(ctx context.Context, req operation.Request, unrea
 
 	s := req.Server
 	switch machine := o.identifyInMaintenance(ctx, s, o.Prober.Talos(ctx, s), preResetState{}); {
-	case machine == matchNone && o.isAlreadyWiped(ctx, req):
+	case machine == matchNone && o.IsAlreadyWiped(ctx, req):
 		return nil
 	case machine == matchNone:
 		return unreachableErr

@@ -170,3 +170,9 @@ func (o *Operations) willLeaveEtcd(ctx context.Context, req operation.Request) (
 	leaver, ok := req.Options.(interface{ LeavesEtcd() bool })
 	return ok && leaver.LeavesEtcd(), nil
 }
+
+// CheckWipeable returns why a node's default wipe is known to fail.
+func (o *Operations) CheckWipeable(ctx context.Context, c fleet.Cluster, s fleet.Server) error {
+	_, err := o.planWipe(ctx, operation.Request{Server: s, Cluster: c})
+	return err
+}

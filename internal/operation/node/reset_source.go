@@ -93,7 +93,7 @@ func (o *Operations) wipeUnconfirmedReason(ctx context.Context, req operation.Re
 	if o.Prober.SSH(ctx, s) == nil {
 		return "SSH responds at " + s.Address() + ", but Talos has no SSH"
 	}
-	if power, err := o.queryPower(ctx, s); err != nil || power == fleet.PowerOff {
+	if power, err := operation.QueryPower(ctx, o.Runner, s); err != nil || power == fleet.PowerOff {
 		return "its provider does not report it as powered on"
 	}
 	signOfLife, err := o.Etcd.MaybeAliveReason(ctx, req.Cluster, etcd.Member{Hostname: s.Hostname()})

@@ -214,7 +214,7 @@ func (o *Operations) waitUntilNodeGone(ctx context.Context, run *workflow.Run, s
 // waitForOffAfterWipe waits until the server is off, as Talos leaves it after wiping its own disk. A failed wipe reboots it
 // instead. If the provider cannot report the power state, the next step watches for that reboot.
 func (o *Operations) waitForOffAfterWipe(ctx context.Context, run *workflow.Run, s fleet.Server) error {
-	power, err := o.queryPower(ctx, s)
+	power, err := operation.QueryPower(ctx, o.Runner, s)
 	switch {
 	case err != nil || power == fleet.PowerOn:
 		return o.wipePause(run, s, "to power off the server", bootPollInterval)
@@ -233,7 +233,7 @@ func (o *Operations) verifyStaysOff(ctx context.Context, run *workflow.Run, s fl
 	if err := o.waitUntilNodeGone(ctx, run, s); err != nil {
 		return err
 	}
-	if power, err := o.queryPower(ctx, s); err == nil && power == fleet.PowerOff {
+	if power, err := operation.QueryPower(ctx, o.Runner, s); err == nil && power == fleet.PowerOff {
 		return nil
 	}
 	if o.Now().Sub(run.StepStarted()) < o.Paced(maxBootTime) {

@@ -101,7 +101,7 @@ func (o *Operations) waitUntilOff(ctx context.Context, run *workflow.Run, s flee
 	if _, bootErr := o.BootID(ctx, s); bootErr == nil {
 		return wait("Talos on " + s.Name + " to stop its services")
 	}
-	power, err := o.queryPower(ctx, s)
+	power, err := operation.QueryPower(ctx, o.Runner, s)
 	if err != nil || power == fleet.PowerOn {
 		return wait("server " + s.Name + " to power off")
 	}

@@ -68,8 +68,8 @@ func hasKnownIdentity(s fleet.Server, before preResetState) bool {
 	return uuid != "" || len(macs) > 0
 }
 
-// isAlreadyWiped reports whether the request's server has no machine config and the request wipes only the default volumes.
-func (o *Operations) isAlreadyWiped(ctx context.Context, req operation.Request) bool {
+// IsAlreadyWiped reports whether the request's server has no machine config and the request wipes only the default volumes.
+func (o *Operations) IsAlreadyWiped(ctx context.Context, req operation.Request) bool {
 	if hasCustomWipe(req) {
 		return false
 	}
@@ -98,7 +98,7 @@ func (o *Operations) beforeWipeSteps(drain bool) []workflow.Step {
 func (o *Operations) unlessWiped(do workflow.StepFunc) workflow.StepFunc {
 	return func(ctx context.Context, run *workflow.Run) error {
 		req, err := o.RequestOf(ctx, run)
-		if err != nil || o.isAlreadyWiped(ctx, req) {
+		if err != nil || o.IsAlreadyWiped(ctx, req) {
 			return run.NotNeeded(err)
 		}
 		return do(ctx, run)
@@ -107,7 +107,7 @@ func (o *Operations) unlessWiped(do workflow.StepFunc) workflow.StepFunc {
 
 // resetUnlessWiped resets a node. If it was already wiped externally, it warns about the data that remains.
 func (o *Operations) resetUnlessWiped(ctx context.Context, run *workflow.Run, req operation.Request) error {
-	if !o.isAlreadyWiped(ctx, req) {
+	if !o.IsAlreadyWiped(ctx, req) {
 		return o.resetNode(ctx, run)
 	}
 

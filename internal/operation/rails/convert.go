@@ -12,7 +12,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/fleetfile"
-	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/operation/gitops"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
@@ -58,7 +58,7 @@ func loadExisting(ctx context.Context, st *store.Store) (e existing, err error) 
 
 // converter turns rows into documents for the records that the manager lacks.
 type converter struct {
-	manage.Import
+	gitops.Import
 	db   *Database
 	have existing
 
@@ -72,7 +72,7 @@ type converter struct {
 }
 
 func convert(db *Database, have existing) *converter {
-	c := &converter{db: db, have: have, titles: map[string]string{}, Import: manage.Import{Listings: map[string]provider.Listing{}, Version: have.Version}}
+	c := &converter{db: db, have: have, titles: map[string]string{}, Import: gitops.Import{Listings: map[string]provider.Listing{}, Version: have.Version}}
 	for _, names := range []*map[int64]string{&c.accounts, &c.vSwitches, &c.schematics, &c.configs, &c.clusters} {
 		*names = map[int64]string{}
 	}

@@ -71,7 +71,7 @@ func (l *lab) withManager(t *testing.T, do func(a *app.App)) {
 }
 
 func (l *lab) export(t *testing.T) (text string) {
-	l.withManager(t, func(a *app.App) { text = ok(a.Manager.Export(t.Context(), "test", client.ExportRequest{}))(t).Fleet })
+	l.withManager(t, func(a *app.App) { text = ok(a.Files.Export(t.Context(), "test", client.ExportRequest{}))(t).Fleet })
 	return text
 }
 

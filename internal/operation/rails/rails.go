@@ -17,6 +17,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/fleetfile"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation/adopt"
+	"github.com/talos-manager/talos-manager/internal/operation/gitops"
 )
 
 // actor stands in the events of an import.
@@ -46,13 +47,13 @@ type Note struct {
 }
 
 // Import saves the records of db that the manager lacks, in one transaction. It then syncs the new accounts, and takes the nodes over.
-func Import(ctx context.Context, db *Database, m *manage.Manager, adopter *adopt.Adopter) (r Result, err error) {
+func Import(ctx context.Context, db *Database, m *manage.Manager, files *gitops.Files, adopter *adopt.Adopter) (r Result, err error) {
 	have, err := loadExisting(ctx, m.Store)
 	if err != nil {
 		return r, err
 	}
 	c := convert(db, have)
-	if r.Plan, err = c.save(ctx, m); err != nil {
+	if r.Plan, err = c.save(ctx, files); err != nil {
 		return r, err
 	}
 	if err := m.Store.FinishRailsImport(ctx); err != nil {
@@ -78,9 +79,9 @@ func Import(ctx context.Context, db *Database, m *manage.Manager, adopter *adopt
 
 // save saves all documents that the plan accepts. One old row must not keep the others out, and the next import adds it once it is
 // corrected.
-func (c *converter) save(ctx context.Context, m *manage.Manager) (client.FleetPlan, error) {
+func (c *converter) save(ctx context.Context, files *gitops.Files) (client.FleetPlan, error) {
 	for {
-		plan, err := m.Import(ctx, actor, c.Import)
+		plan, err := files.Import(ctx, actor, c.Import)
 		problems, refused := errors.AsType[fleetfile.Problems](err)
 		if !refused {
 			return plan.FleetPlan, err
@@ -102,7 +103,7 @@ func (c *converter) save(ctx context.Context, m *manage.Manager) (client.FleetPl
 // withdraw removes a refused document. A server first becomes a draft, so that it does not look free.
 func (c *converter) withdraw(p fleetfile.Problem) {
 	title, hint := c.titles[p.At.File], fmt.Sprint(fleet.AdviceOf(p.Err))
-	if i := slices.IndexFunc(c.Servers, isFrom[fleetfile.Server](p)); i >= 0 && !c.Servers[i].Draft && errors.Is(p.Err, manage.ErrMachineConfig) {
+	if i := slices.IndexFunc(c.Servers, isFrom[fleetfile.Server](p)); i >= 0 && !c.Servers[i].Draft && errors.Is(p.Err, gitops.ErrMachineConfig) {
 		c.Servers[i].Draft = true
 		c.note("%s is only a draft, and its node is not adopted: %v", title, p.Err).Hint = hint
 		return

@@ -267,7 +267,7 @@ func TestAnImportLeavesWhatIsHere(t *testing.T) {
 	l.env["HETZNER_WEBSERVICE_USER"], l.env["HETZNER_WEBSERVICE_PASSWORD"] = "#ws+Xk4TnR9b", "revoked"
 	l.options.QuickSecrets = true
 	l.withManager(t, func(a *app.App) {
-		ok(a.Manager.ApplyFiles(ctx, "test", client.FleetFiles{Files: []client.File{{Name: "a.yaml", Text: `
+		ok(a.Files.Apply(ctx, "test", client.FleetFiles{Files: []client.File{{Name: "a.yaml", Text: `
 {kind: Config, name: dedicated, kubeSpan: true}
 ---
 {kind: Cluster, name: staging, endpoint: "https://other.example.com:6443"}

@@ -64,9 +64,9 @@ func (l capacityLab) addLargePod(name string) {
 }
 
 func (l capacityLab) setPool(change client.WorkerGroupChange) {
-	plan, err := l.app.Manager.PreviewWorkerGroup(l.t.Context(), "prod", "web", change)
+	plan, err := l.app.Pools.Preview(l.t.Context(), "prod", "web", change)
 	must(l.t, err)
-	_, err = l.app.Manager.SetWorkerGroup(l.t.Context(), "test", "prod", "web", plan.Change)
+	_, err = l.app.Pools.Set(l.t.Context(), "test", "prod", "web", plan.Change)
 	must(l.t, err)
 }
 

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/manage/cloudproject"
 )
 
 // CompareOrders compares the servers of each Cloud project with the manager's orders. It deletes no server.
@@ -17,7 +17,7 @@ func (r *Reconciler) CompareOrders(ctx context.Context) error {
 		if a.Provider != fleet.HetznerCloud {
 			continue
 		}
-		p, err := manage.OpenProject(ctx, r.Store, r.Drivers, a.ID)
+		p, err := cloudproject.Open(ctx, r.Store, r.Drivers, a.ID)
 		if err == nil {
 			err = p.Reconcile(ctx, r.Now())
 		}

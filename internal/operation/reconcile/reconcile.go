@@ -14,6 +14,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/cloud"
 	"github.com/talos-manager/talos-manager/internal/operation/firewalls"
+	"github.com/talos-manager/talos-manager/internal/operation/nodepool"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -23,6 +24,7 @@ type Reconciler struct {
 	Drivers       manage.Drivers
 	Operations    *operation.Runner
 	Cloud         *cloud.Operations
+	Pools         *nodepool.Pools
 	Firewalls     *firewalls.Operations
 	Log           *slog.Logger
 	Now           func() time.Time
@@ -97,7 +99,7 @@ func (r *Reconciler) Run(ctx context.Context) {
 
 // KeepGroups brings each group of workers towards its number.
 func (r *Reconciler) KeepGroups(ctx context.Context) error {
-	return r.Cloud.KeepGroups(ctx, r.CheckInterval)
+	return r.Pools.ReconcileAll(ctx, r.CheckInterval)
 }
 
 func (r *Reconciler) refreshBills(ctx context.Context) error {

@@ -8,8 +8,8 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/fleetfile"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
+	"github.com/talos-manager/talos-manager/internal/operation/gitops"
 )
 
 func (a *api) fleetRoutes(h huma.API) {
@@ -35,20 +35,20 @@ func showFleetSchema(context.Context, *empty) (*rawResponse, error) {
 }
 
 func (a *api) exportFleet(ctx context.Context, in *body[client.ExportRequest]) (*body[client.Export], error) {
-	return respond(a.Manager.Export(ctx, access.Actor(ctx), in.Body))
+	return respond(a.Files.Export(ctx, access.Actor(ctx), in.Body))
 }
 
 func (a *api) planFiles(ctx context.Context, in *body[client.FleetFiles]) (*body[client.FleetPlan], error) {
-	plan, err := a.Manager.PlanFiles(ctx, in.Body)
+	plan, err := a.Files.Plan(ctx, in.Body)
 	return respond(toFleetPlan(plan), err)
 }
 
 func (a *api) applyFiles(ctx context.Context, in *body[client.FleetFiles]) (*body[client.FleetPlan], error) {
-	plan, err := a.Manager.ApplyFiles(ctx, access.Actor(ctx), in.Body)
+	plan, err := a.Files.Apply(ctx, access.Actor(ctx), in.Body)
 	return respond(toFleetPlan(plan), err)
 }
 
-func toFleetPlan(p manage.FilesPlan) client.FleetPlan {
+func toFleetPlan(p gitops.Result) client.FleetPlan {
 	out := p.FleetPlan
 	out.Configs = toPlan(p.MachineConfigs)
 	out.Refusals, out.Warnings = convertSliceOrNil(out.Refusals, redactFileProblem), convertSliceOrNil(out.Warnings, redactFileProblem)

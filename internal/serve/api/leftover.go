@@ -12,7 +12,7 @@ func (a *api) listLeftovers(ctx context.Context, in *struct {
 	Account string `query:"account" doc:"ID or name of a Cloud account; absent: all"`
 },
 ) (*body[client.Leftovers], error) {
-	return respond(a.Manager.Leftovers(ctx, client.LeftoverFilter{Account: in.Account}))
+	return respond(a.Orphans.List(ctx, client.LeftoverFilter{Account: in.Account}))
 }
 
 type leftoverInput struct {
@@ -22,12 +22,12 @@ type leftoverInput struct {
 }
 
 func (a *api) takeOverLeftover(ctx context.Context, in *leftoverInput) (*body[client.Ref], error) {
-	s, err := a.Manager.TakeOverLeftover(ctx, access.Actor(ctx), in.Ref, in.ID, in.Body)
+	s, err := a.Orphans.Adopt(ctx, access.Actor(ctx), in.Ref, in.ID, in.Body)
 	return respond(client.Ref{ID: s.ID, Name: s.Name}, err)
 }
 
 func (a *api) destroyLeftover(ctx context.Context, in *leftoverInput) (*body[client.Operation], error) {
-	s, err := a.Manager.ReclaimLeftover(ctx, access.Actor(ctx), in.Ref, in.ID, in.Body)
+	s, err := a.Orphans.Reclaim(ctx, access.Actor(ctx), in.Ref, in.ID, in.Body)
 	if err != nil {
 		return nil, err
 	}

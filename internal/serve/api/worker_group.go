@@ -22,14 +22,14 @@ type workerGroupRequest struct {
 }
 
 func (a *api) listWorkerGroups(ctx context.Context, in *ByRef) (*body[client.List[client.WorkerGroup]], error) {
-	all, err := a.Manager.WorkerGroups(ctx, in.Ref)
+	all, err := a.Pools.List(ctx, in.Ref)
 	return respond(toList(all, func(g client.WorkerGroup) client.WorkerGroup { return g }), err)
 }
 
 func (a *api) previewWorkerGroup(ctx context.Context, in *workerGroupRequest) (*body[client.WorkerGroupPlan], error) {
-	return respond(a.Manager.PreviewWorkerGroup(ctx, in.Ref, in.Group, in.Body))
+	return respond(a.Pools.Preview(ctx, in.Ref, in.Group, in.Body))
 }
 
 func (a *api) setWorkerGroup(ctx context.Context, in *workerGroupRequest) (*body[client.WorkerGroupPlan], error) {
-	return respond(a.Manager.SetWorkerGroup(ctx, access.Actor(ctx), in.Ref, in.Group, in.Body))
+	return respond(a.Pools.Set(ctx, access.Actor(ctx), in.Ref, in.Group, in.Body))
 }

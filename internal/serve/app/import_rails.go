@@ -86,7 +86,7 @@ func ImportRails(ctx context.Context, s Settings, o Options, imp RailsImport) (r
 		return r, err
 	}
 	defer func() { err = errors.Join(err, a.Close()) }()
-	return rails.Import(ctx, db, a.Manager, a.Adopter)
+	return rails.Import(ctx, db, a.Manager, a.Files, a.Adopter)
 }
 
 // copyToScratch copies the configured database to dir, if it exists, and returns the settings of a manager there.

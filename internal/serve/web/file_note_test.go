@@ -54,7 +54,7 @@ func (l *lab) applyNotedFleet(t *testing.T) {
 	must(t, err)
 
 	text := strings.NewReplacer("FOLDER", t.TempDir(), "RECIPIENT", recipient).Replace(notedFleet)
-	_, err = l.app.Manager.ApplyFiles(t.Context(), "test", client.FleetFiles{Files: []client.File{{Name: "<b>.yaml", Text: text}}})
+	_, err = l.app.Files.Apply(t.Context(), "test", client.FleetFiles{Files: []client.File{{Name: "<b>.yaml", Text: text}}})
 	must(t, err)
 }
 

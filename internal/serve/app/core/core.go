@@ -12,6 +12,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/manage/cloudproject"
 	"github.com/talos-manager/talos-manager/internal/manage/patches"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/addons"
@@ -19,9 +20,12 @@ import (
 	"github.com/talos-manager/talos-manager/internal/operation/cloud"
 	"github.com/talos-manager/talos-manager/internal/operation/cluster"
 	"github.com/talos-manager/talos-manager/internal/operation/firewalls"
+	"github.com/talos-manager/talos-manager/internal/operation/gitops"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/operation/node"
+	"github.com/talos-manager/talos-manager/internal/operation/nodepool"
 	"github.com/talos-manager/talos-manager/internal/operation/reconcile"
+	"github.com/talos-manager/talos-manager/internal/operation/teardown"
 	"github.com/talos-manager/talos-manager/internal/remote/notify"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -44,6 +48,9 @@ type Core struct {
 	ClusterOps *cluster.Operations
 	Firewalls  *firewalls.Operations
 	Cloud      *cloud.Operations
+	Pools      *nodepool.Pools
+	Orphans    *cloudproject.Orphans
+	Files      *gitops.Files
 	Adopter    *adopt.Adopter
 	Reconciler *reconcile.Reconciler
 	Engine     *workflow.Engine
@@ -64,18 +71,22 @@ func New(o Options) (*Core, error) {
 		Layers: r.Layers, Drivers: o.Drivers, Factory: r.Factory, Images: r.Images, Charts: r.Charts,
 		Log: r.Log, Now: r.Now, ScratchDir: o.ScratchDir, QuickSecrets: o.QuickSecrets,
 	}
-	node.New(r, c.Firewalls)
+	teardown.Register(r, c.Firewalls, node.New(r, c.Firewalls))
 	c.ClusterOps = cluster.New(r, c.Firewalls)
 	c.InstallOps = install.New(r, c.ClusterOps, c.Firewalls)
 	c.Cloud = cloud.New(r, c.Manager, c.ClusterOps, c.InstallOps)
+	c.Pools = nodepool.New(r, c.Manager, c.Cloud)
+	c.Files = gitops.New(c.Manager, c.Pools)
+	c.Orphans = &cloudproject.Orphans{Store: r.Store, Drivers: o.Drivers, Clusters: c.Manager, Log: r.Log, Now: r.Now}
 	c.Adopter = adopt.New(r, c.Manager)
 	c.Reconciler = &reconcile.Reconciler{
-		Store: r.Store, Drivers: o.Drivers, Operations: r, Cloud: c.Cloud, Firewalls: c.Firewalls, Log: r.Log, Now: r.Now,
+		Store: r.Store, Drivers: o.Drivers, Operations: r, Cloud: c.Cloud, Pools: c.Pools, Firewalls: c.Firewalls,
+		Log: r.Log, Now: r.Now,
 		Send: func(ctx context.Context, n fleet.Notifier, begun, resolved []fleet.Notice) error {
 			return o.Sender.Send(ctx, n, notify.Message{Begun: begun, Resolved: resolved})
 		},
 	}
-	c.Manager.Hooks = hooks{c.Cloud, addons.New(r, c.Manager), c.Reconciler, o.Sender}
+	c.Manager.Hooks = hooks{r, addons.New(r, c.Manager), c.Reconciler, o.Sender}
 	return c, c.SetEngine(r.Kinds(), o.Engine)
 }
 

@@ -4,17 +4,16 @@ import (
 	"context"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/manage/cloudproject"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/addons"
-	"github.com/talos-manager/talos-manager/internal/operation/cloud"
 	"github.com/talos-manager/talos-manager/internal/operation/reconcile"
 	"github.com/talos-manager/talos-manager/internal/remote/notify"
 )
 
 // hooks implements manage.Hooks. The embedded operations provide most methods.
 type hooks struct {
-	*cloud.Operations
+	*operation.Runner
 	*addons.Applier
 	reconciler *reconcile.Reconciler
 	sender     *notify.Sender
@@ -30,10 +29,10 @@ func (h hooks) ProbeNewlyAssigned(ctx context.Context, s fleet.Server) fleet.Ser
 }
 
 func (h hooks) RunsConfiguredTalos(ctx context.Context, s fleet.Server) fleet.ProbeResult {
-	return operation.RunsConfiguredTalos(ctx, h.Operations.Runner, s)
+	return operation.RunsConfiguredTalos(ctx, h.Runner, s)
 }
 
-func (h hooks) Workloads() manage.Workloads { return operation.Workloads{Runner: h.Operations.Runner} }
+func (h hooks) Workloads() cloudproject.Workloads { return operation.Workloads{Runner: h.Runner} }
 
 func (h hooks) SendTestMessage(ctx context.Context, n fleet.Notifier) error {
 	return h.sender.Send(ctx, n, notify.Message{Test: true})

@@ -10,6 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/manage/cloudproject"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
 )
 
@@ -48,7 +49,7 @@ func (s *Site) fitRemoval(r *http.Request, req *request) error {
 	if req.Kind != removeNode.Kind {
 		return nil
 	}
-	order, err := manage.OrderOfServer(r.Context(), s.Store, req.server)
+	order, err := cloudproject.OrderOfServer(r.Context(), s.Store, req.server)
 	switch mode := formValues(r).Get(modeField); {
 	case !req.server.IsNode() && mode != verb.KeepServer:
 		req.chooseMode(verb.DeleteServer)

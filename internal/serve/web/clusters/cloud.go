@@ -64,7 +64,7 @@ func (s *Site) loadGroupRows(ctx context.Context, c fleet.Cluster) (rows []group
 	for _, g := range stored {
 		advice[g.Name] = g.Hold.Hint
 	}
-	groups, err := s.Manager.WorkerGroups(ctx, c.ID)
+	groups, err := s.Pools.List(ctx, c.ID)
 	for _, g := range groups {
 		rows = append(rows, groupRow{g, advice[g.Name]})
 	}

@@ -16,9 +16,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/field"
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
 	"github.com/talos-manager/talos-manager/internal/operation/cloud"
+	"github.com/talos-manager/talos-manager/internal/operation/nodepool"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
@@ -52,7 +52,7 @@ func (s *Site) LoadGroupPage(r *http.Request) (page.View, error) {
 	if wantsPreview(r, groupForm) {
 		return s.loadGroupPreview(r, c)
 	}
-	groups, err := s.Manager.WorkerGroups(ctx, c.ID)
+	groups, err := s.Pools.List(ctx, c.ID)
 	if err != nil {
 		return page.View{}, err
 	}
@@ -211,7 +211,7 @@ func (s *Site) planGroup(ctx context.Context, c fleet.Cluster, form url.Values) 
 	if err := fleet.CheckName("node pool", name); err != nil {
 		return client.WorkerGroupPlan{}, page.AtField("group", err)
 	}
-	groups, err := s.Manager.WorkerGroups(ctx, c.ID)
+	groups, err := s.Pools.List(ctx, c.ID)
 	if err != nil {
 		return client.WorkerGroupPlan{}, err
 	}
@@ -223,7 +223,7 @@ func (s *Site) planGroup(ctx context.Context, c fleet.Cluster, form url.Values) 
 	if err != nil {
 		return client.WorkerGroupPlan{}, err
 	}
-	liftsHold := g.NeedsPerson && !manage.SetsNodeSettings(change)
+	liftsHold := g.NeedsPerson && !nodepool.SetsNodeSettings(change)
 	switch {
 	case change.Count != nil || change.End || change.Delete || change.Pause || change.CancelRoll:
 	case len(g.Replacing) > 0 && len(change.Remove) > 0: // the roll orders another server
@@ -231,7 +231,7 @@ func (s *Site) planGroup(ctx context.Context, c fleet.Cluster, form url.Values) 
 	case liftsHold || g.Paused: // repeating the count resumes a pool, and confirms its cost
 		change.Count = new(max(0, g.Count+len(change.Add)-len(change.Remove)))
 	}
-	plan, err := s.Manager.PreviewWorkerGroup(ctx, c.ID, name, change)
+	plan, err := s.Pools.Preview(ctx, c.ID, name, change)
 	if err != nil && change.Count != nil && *change.Count > cloud.MaxServers {
 		err = page.AtField("count", err)
 	}
@@ -306,7 +306,7 @@ func (s *Site) SetGroup(w http.ResponseWriter, r *http.Request) error {
 		err = page.CheckConfirmation(r, "remove workers from "+c.Name, c.Name)
 	}
 	if err == nil {
-		_, err = s.Manager.SetWorkerGroup(ctx, access.Actor(ctx), c.ID, plan.Name, plan.Change)
+		_, err = s.Pools.Set(ctx, access.Actor(ctx), c.ID, plan.Name, plan.Change)
 	}
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadGroupPage, err)

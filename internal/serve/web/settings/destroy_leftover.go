@@ -15,7 +15,7 @@ import (
 
 // LoadDeleteLeftoverPage loads the page that deletes a server that belongs to nobody.
 func (s *Site) LoadDeleteLeftoverPage(r *http.Request) (page.View, error) {
-	all, err := s.Manager.Leftovers(r.Context(), client.LeftoverFilter{Account: r.PathValue("ref")})
+	all, err := s.Orphans.List(r.Context(), client.LeftoverFilter{Account: r.PathValue("ref")})
 	if err != nil {
 		return page.View{}, err
 	}
@@ -52,7 +52,7 @@ func (s *Site) destroyLeftover(r *http.Request, name string) (fleet.Operation, e
 	if err := page.CheckConfirmation(r, "delete server "+name, name); err != nil {
 		return fleet.Operation{}, err
 	}
-	v, err := s.Manager.ReclaimLeftover(ctx, access.Actor(ctx), r.PathValue("ref"), r.PathValue("id"), client.LeftoverConsent{Name: name})
+	v, err := s.Orphans.Reclaim(ctx, access.Actor(ctx), r.PathValue("ref"), r.PathValue("id"), client.LeftoverConsent{Name: name})
 	if err != nil {
 		return fleet.Operation{}, err
 	}

@@ -25,7 +25,7 @@ func (s *Site) loadLeftovers(r *http.Request, accounts []fleet.Account) (d lefto
 		return d, nil
 	}
 	if d.Shown, d.Asked = true, page.WantsFreshQuery(r); d.Asked {
-		d.Leftovers, err = s.Manager.Leftovers(r.Context(), client.LeftoverFilter{})
+		d.Leftovers, err = s.Orphans.List(r.Context(), client.LeftoverFilter{})
 	}
 	return d, err
 }
@@ -58,7 +58,7 @@ func leftoverFacts(l client.Leftover) string {
 // TakeOverLeftover gives a server its order back.
 func (s *Site) TakeOverLeftover(w http.ResponseWriter, r *http.Request) error {
 	ctx := r.Context()
-	v, err := s.Manager.TakeOverLeftover(ctx, access.Actor(ctx), r.PathValue("ref"), r.PathValue("id"), client.LeftoverConsent{Name: r.PostFormValue("name")})
+	v, err := s.Orphans.Adopt(ctx, access.Actor(ctx), r.PathValue("ref"), r.PathValue("id"), client.LeftoverConsent{Name: r.PostFormValue("name")})
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadAccountsPage, err)
 	}

@@ -51,7 +51,7 @@ func (s *Site) LoadSettingsPage(r *http.Request) (page.View, error) {
 
 // DownloadFleet sends the export without secrets.
 func (s *Site) DownloadFleet(w http.ResponseWriter, r *http.Request) error {
-	export, err := s.Manager.Export(r.Context(), access.Actor(r.Context()), client.ExportRequest{})
+	export, err := s.Files.Export(r.Context(), access.Actor(r.Context()), client.ExportRequest{})
 	if err != nil {
 		return err
 	}
