@@ -15,6 +15,7 @@ type Version struct {
 	Kubernetes string `json:"kubernetes" doc:"default Kubernetes version for new clusters"`
 
 	ClusterSetup bool `json:"clusterSetup,omitempty" doc:"it supports add-ons, and the field setup of a new cluster"`
+	ClusterSpec  bool `json:"clusterSpec,omitempty" doc:"it supports cluster specs, and the fields total and inPool of an order"`
 }
 
 // SSHKey is the public key that the manager uses to log in to rescue systems.

@@ -39,6 +39,7 @@ type Cluster struct {
 	BootstrappedAt          time.Time    `json:"bootstrappedAt,omitzero" doc:"absent: not bootstrapped yet"`
 	Authorities             []string     `json:"authorities,omitempty" doc:"SHA-256 fingerprints of its CAs for Talos and Kubernetes, hex; only when one cluster is shown"`
 	FormerAuthorities       []string     `json:"formerAuthorities,omitempty" doc:"SHA-256 fingerprints of its CAs before a rotation, hex"`
+	Spec                    *ClusterSpec `json:"spec,omitempty" doc:"set if the manager orders its control planes; only when one cluster is shown"`
 	// TakenOver and NotTakenOver are set only by CreateCluster.
 	TakenOver    []string `json:"takenOver,omitempty" doc:"settings imported from the machine config of a running cluster; only in the response to its creation"`
 	NotTakenOver []string `json:"notTakenOver,omitempty" doc:"settings of that config that were not imported, with the reason"`

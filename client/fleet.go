@@ -38,6 +38,9 @@ type FleetPlan struct {
 	Consent     GroupConsent      `json:"consent,omitzero" doc:"confirmation that the apply request must include"`
 
 	Addons []ClusterAddonPlans `json:"addons,omitempty" doc:"requires an administrator who may read secrets"`
+
+	Plans      []ResourcePlan `json:"plans,omitempty" doc:"what is bought and deleted, for each cluster and node pool"`
+	Operations []string       `json:"operations,omitempty" doc:"ids of the operations that the apply started for control planes"`
 }
 
 // ClusterAddonPlans describes what files change in the add-ons of one cluster.

@@ -55,6 +55,9 @@ type NewServers struct {
 	CreateNetwork      bool `json:"createNetwork,omitempty" doc:"create a private network for newCluster"`
 	CreateLoadBalancer bool `json:"createLoadBalancer,omitempty" doc:"create an API load balancer for newCluster"`
 
+	InPool bool `json:"inPool,omitempty" doc:"put the workers in a node pool with auto-repair: the pool named by name, one with their type and locations, or a new one"`
+	Total  int  `json:"total,omitempty" doc:"order nothing if the cluster would have more servers than this, including ordered ones"`
+
 	// IdempotencyKey is sent as the Idempotency-Key header. Repeating a request with the same key returns its orders
 	// instead of ordering again, so set it if you retry CreateServers.
 	IdempotencyKey string `json:"-"`
@@ -74,6 +77,8 @@ type Quote struct {
 
 	Resources    []QuotedResource `json:"resources,omitempty" doc:"also created, and included in monthly"`
 	TokenWarning string           `json:"tokenWarning,omitempty" doc:"set if the new cluster's add-ons require shareToken"`
+
+	Plan *ResourcePlan `json:"plan,omitempty"`
 }
 
 // QuotedResource is a network or a load balancer of a quote.
@@ -112,6 +117,7 @@ type Order struct {
 	CreatedAt  time.Time `json:"createdAt"`
 
 	Unfilled           bool `json:"unfilled,omitempty" doc:"it failed without creating a server, and creates none unless a user retries it; never set in a node pool"`
+	InPool             bool `json:"inPool,omitempty" doc:"it belongs to a node pool, which retries it"`
 	AwaitsControlPlane bool `json:"awaitsControlPlane,omitempty" doc:"its server would be the second control plane, and is not installed until there is a third"`
 }
 

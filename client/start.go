@@ -23,6 +23,8 @@ type OperationPreview struct {
 
 	Unreachable []string `json:"unreachable,omitempty" doc:"nodes that a rollout would skip because they are unreachable"`
 	Losses      []string `json:"losses,omitempty" doc:"claims whose data would be deleted or stranded, and workloads that could no longer run"`
+
+	Plan *ResourcePlan `json:"plan,omitempty" doc:"set if the operation buys or deletes resources"`
 }
 
 // TextChange holds a text of the settings before and after an operation.

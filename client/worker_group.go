@@ -98,6 +98,8 @@ type WorkerGroupPlan struct {
 
 	Currency string   `json:"currency,omitempty" doc:"currency of the monthly cost, like EUR"`
 	HoldData []string `json:"holdData,omitempty" doc:"members whose removal deletes or strands the claims in change"`
+
+	Plan *ResourcePlan `json:"plan,omitempty"`
 }
 
 // WorkerGroups lists the groups of a cluster. It queries no node and no provider.

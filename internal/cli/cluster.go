@@ -11,6 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/clusterspec"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 )
 
@@ -125,6 +126,9 @@ func (p *program) clusterShow() *cobra.Command {
 				t.Field("state", formatCondition(t, v.Condition))
 				writeVitals(t, v.Vitals)
 				t.Field("endpoint", v.Endpoint)
+				if v.Spec != nil {
+					t.Field("control plane spec", clusterspec.Describe(fleet.ControlPlaneSpec(v.Spec.ControlPlanes)))
+				}
 				t.Field("Talos", fleet.FormatVersions(v.TalosVersion, v.WantedTalosVersion))
 				t.Field("Kubernetes", formatKubernetesVersion(v))
 				t.Field("config version", v.ConfigForm)

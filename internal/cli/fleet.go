@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -58,6 +59,9 @@ sealed file is left untouched if your key decrypts it and its values and recipie
 type fleetInput struct {
 	paths   []string
 	request client.FleetFiles // without its files
+
+	// checkCost, if set, replaces the limit in request: up limits what is added, and --yes confirms the rest.
+	checkCost func(client.FleetPlan) error
 }
 
 func (in *fleetInput) addFlags(cmd *cobra.Command) {
@@ -65,7 +69,7 @@ func (in *fleetInput) addFlags(cmd *cobra.Command) {
 	f.StringArrayVarP(&in.paths, "file", "f", nil, "configuration file or directory, or - for stdin (repeatable)")
 	f.BoolVar(&in.request.Prune, "prune", false, "remove previously applied records that are no longer in the files")
 	f.BoolVar(&in.request.NextInstall, "next-install", false, "if a change would break a running node, save it for the node's next install")
-	f.StringSliceVar(&in.request.Remove, "allow-delete", nil, "servers that may be deleted, and are deleted first, if the files scale down their pool")
+	f.StringSliceVar(&in.request.Remove, "allow-delete", nil, "servers that may be deleted: pool members, which then go first, and control planes that are replaced or powered off")
 	must(cmd.MarkFlagFilename("file", "yaml", "yml", "json"))
 }
 
@@ -80,6 +84,7 @@ func (in *fleetInput) checkArgs(cmd *cobra.Command, args []string) error {
 func (p *program) applyCommand() *cobra.Command {
 	var in fleetInput
 	var confirmed, dryRun bool
+	var w waitFlags
 	cmd := &cobra.Command{
 		Use: "apply -f FILE|DIR|-", Short: "Save YAML files to the manager (GitOps), not to nodes",
 		Long: `Show what the files change, ask for confirmation, and save atomically. This updates the manager's records;
@@ -91,8 +96,9 @@ with SOPS_AGE_KEY, SOPS_AGE_KEY_FILE or the other keys that sops would use.
 If the records change before you confirm, you are prompted again with a new plan. With --yes, the command plans up to
 three times, and stops if a new plan removes something that the first did not.
 
-Node pools create and delete servers. --yes does not confirm that: add --max-monthly and --allow-delete, as the plan
-shows. Nor does it confirm storing the Hetzner API token in a cluster, for add-ons: add --share-token.`,
+Node pools and the field cloud of a cluster create and delete servers. --yes does not confirm that: add --max-monthly
+and --allow-delete, as the plan shows. Nor does it confirm storing the Hetzner API token in a cluster, for add-ons: add
+--share-token.`,
 		Example: "  talos-manager apply -f fleet\n  talos-manager apply -f fleet --prune --yes",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(in.paths) > 0 {
@@ -111,13 +117,17 @@ shows. Nor does it confirm storing the Hetzner API token in a cluster, for add-o
 			if err != nil {
 				return err
 			}
-			return p.reportAppliedFiles(ctx, c, plan)
+			if err := p.reportAppliedFiles(ctx, c, plan); err != nil || !w.wait {
+				return err
+			}
+			return p.awaitAppliedFiles(ctx, c, plan, w.timeout)
 		}),
 	}
 	in.addFlags(cmd)
+	w.addFlags(cmd)
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show the changes, like plan -f")
 	cmd.Flags().BoolVarP(&confirmed, "yes", "y", false, "skip the confirmation prompt")
-	cmd.Flags().StringVar(&in.request.Monthly, "max-monthly", "", "with --yes: maximum net monthly cost of the changed node pools")
+	cmd.Flags().StringVar(&in.request.Monthly, "max-monthly", "", "with --yes: maximum net monthly cost of the changed node pools, control planes and load balancers")
 	cmd.Flags().BoolVar(&in.request.ShareToken, "share-token", false, term.ShareTokenUsage)
 	return cmd
 }
@@ -138,8 +148,10 @@ func missingFilesError(args []string) error {
 
 // planFiles implements plan -f.
 func (p *program) planFiles(ctx context.Context, c *client.Client, in fleetInput, exitCode bool) (err error) {
-	if in.request.Files, err = p.readFleetFiles(in.paths); err != nil {
-		return err
+	if in.request.Files == nil {
+		if in.request.Files, err = p.readFleetFiles(in.paths); err != nil {
+			return err
+		}
 	}
 	plan, err := c.PlanFiles(ctx, in.request)
 	if err != nil {
@@ -155,6 +167,8 @@ func (p *program) planFiles(ctx context.Context, c *client.Client, in fleetInput
 		return fleet.Errorf(fleet.Kind(plan.Refusals[0].Kind), "it would be refused: %s", fleet.FormatCount(len(plan.Refusals), "problem"))
 	case exitCode && len(plan.Changes) > 0:
 		return fleet.Errorf(fleet.Conflict, "the files differ from the manager in %s", fleet.FormatCount(len(plan.Changes), "record"))
+	case in.checkCost != nil:
+		return in.checkCost(plan)
 	}
 	return nil
 }
@@ -169,14 +183,20 @@ func (p *program) confirmAndApplyFiles(ctx context.Context, c *client.Client, in
 		return first, err
 	}
 	for plan, attempt := first, 1; ; attempt++ {
+		approved := in.request
+		if in.checkCost != nil {
+			if err := in.checkCost(plan); err != nil {
+				return plan, err
+			}
+			approved.Monthly = plan.Consent.Monthly
+		}
 		if err := p.approveFleetPlan(ctx, plan, confirmed, in.request.ShareToken); err != nil {
 			return plan, err
 		}
-		approved := in.request
 		approved.Fingerprint, approved.ShareToken = plan.Fingerprint, tokenWarnings(plan) != ""
 		if !confirmed { // the question has named it
 			approved.GroupConsent = plan.Consent
-		} else if err := checkConsentFlags(plan.Consent, in.request.GroupConsent); err != nil {
+		} else if err := checkConsentFlags(plan.Consent, approved.GroupConsent); err != nil {
 			return plan, err
 		}
 		approved.Claims, approved.Workloads = plan.Consent.Claims, plan.Consent.Workloads // the user has named their servers
@@ -237,8 +257,18 @@ func (p *program) approveFleetPlan(ctx context.Context, plan client.FleetPlan, c
 	if removed := removals(plan); len(removed) > 0 {
 		question += ", and remove " + fleet.JoinTruncated(removed, 10)
 	}
-	question += describeConsent(plan.Consent, plan.Groups...)
+	question += describeConsent(plan.Consent, currencyOf(plan))
 	return dialog.ConfirmYes(ctx, term.WrapText(term.StripControlChars(question)+"?", term.MaxTextWidth-len(" [y/N] y")))
+}
+
+func currencyOf(plan client.FleetPlan) (currency string) {
+	for _, p := range plan.Plans {
+		currency = cmp.Or(currency, p.Consent.Monthly.Currency)
+	}
+	for _, g := range plan.Groups { // an older manager sends only these
+		currency = cmp.Or(currency, g.Currency)
+	}
+	return currency
 }
 
 // tokenWarnings returns the warnings of all clusters that would get a Hetzner API token.
@@ -305,6 +335,9 @@ func (p *program) reportAppliedFiles(ctx context.Context, c *client.Client, plan
 			if a.Operation != "" {
 				p.Notef("applying the add-ons of %s: %s", a.Cluster, fleet.Command("operation logs", a.Operation, "--follow"))
 			}
+		}
+		for _, id := range plan.Operations {
+			p.Notef("creating or changing control planes: %s", fleet.Command("operation logs", id, "--follow"))
 		}
 		p.printFileWarnings(slices.DeleteFunc(slices.Clone(plan.Warnings), func(w client.FileProblem) bool { return w.Hint == "" }))
 	}

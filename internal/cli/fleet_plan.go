@@ -45,7 +45,13 @@ func (p *program) printFleetPlan(plan client.FleetPlan) {
 	}
 	writeRuleMatches(p.Out, plan.Rules)
 	writeKeptRecords(p.Out, plan.NotInFiles)
-	writeGroupPlans(p.Out, plan.Groups...)
+	for _, resources := range plan.Plans {
+		term.WritePlan(p.Out, resources)
+		fmt.Fprintln(p.Out)
+	}
+	if len(plan.Plans) == 0 { // an older manager
+		writeGroupPlans(p.Out, plan.Groups...)
+	}
 	p.printFileWarnings(plan.Warnings)
 	p.NoteWrapped(formatFleetPlanSummary(plan))
 }

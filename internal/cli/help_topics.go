@@ -29,7 +29,7 @@ var helpGroups = map[string][]helpGroup{
 	"cluster": {
 		{"Inspect:", "list show health top cost"},
 		{"Access:", "kubeconfig talosconfig access rotate-ca replace-secrets"},
-		{"Configure:", "update apply endpoint encrypt"},
+		{"Configure:", "update apply control-planes endpoint encrypt"},
 		{"Maintain:", "upgrade upgrade-k8s lint reboot policy"},
 		{"Back up and restore:", "backup recover"},
 		{"Create and delete:", "create adopt bootstrap destroy delete"},

@@ -237,7 +237,7 @@ func (p *program) confirmEach(ctx context.Context, c *client.Client, target verb
 		if !p.IsInteractive() {
 			return fleet.Errorf(fleet.Refused, "confirmation required, but there is no terminal: %s", preview.Question).WithHint("add --yes to confirm")
 		}
-		typed, err := p.Prompt(ctx, term.WrapText(strings.TrimSpace(preview.Question+" "+preview.Approval), term.MaxTextWidth)+"\nType its name to continue: ")
+		typed, err := p.Prompt(ctx, describePreview(preview.OperationPreview)+"\nType its name to continue: ")
 		if err != nil {
 			return err
 		}
@@ -251,6 +251,16 @@ func (p *program) confirmEach(ctx context.Context, c *client.Client, target verb
 		}
 	}
 	return nil
+}
+
+// describePreview returns the plan of an operation, or else its question.
+func describePreview(preview client.OperationPreview) string {
+	if preview.Plan == nil {
+		return term.WrapText(strings.TrimSpace(preview.Question+" "+preview.Approval), term.MaxTextWidth)
+	}
+	var text strings.Builder
+	term.WritePlan(&text, *preview.Plan)
+	return strings.TrimSpace(text.String())
 }
 
 // showOperationPreviews prints what the operations would do, and fails as their order would.
@@ -273,8 +283,12 @@ func (p *program) showOperationPreviews(ctx context.Context, c *client.Client, v
 			t.Block("actions", term.WrapText(strings.Join(preview.Does, "\n"), term.MaxTextWidth-2))
 			t.Block("impact", term.WrapText(preview.Takes, term.MaxTextWidth-2))
 			t.Block("findings", term.WrapText(preview.Finds, term.MaxTextWidth-2))
-			t.Block("prompt", term.WrapText(preview.Question, term.MaxTextWidth-2))
-			t.Block("approval", term.WrapText(preview.Approval, term.MaxTextWidth-2))
+			if preview.Plan != nil {
+				t.Block("plan", describePreview(preview))
+			} else {
+				t.Block("prompt", term.WrapText(preview.Question, term.MaxTextWidth-2))
+				t.Block("approval", term.WrapText(preview.Approval, term.MaxTextWidth-2))
+			}
 			for _, text := range preview.Texts {
 				t.Block(text.Name+", before", term.StripControlChars(text.Was))
 				t.Block(text.Name+", after", cmp.Or(term.StripControlChars(text.Is), "(removed)"))

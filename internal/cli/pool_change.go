@@ -68,7 +68,9 @@ func (w *workersCommand) applyChange(ctx context.Context, c *client.Client, clus
 // confirm shows the plan. It asks if that costs money, deletes a server, or lets the manager delete one later.
 func (w *workersCommand) confirm(ctx context.Context, plan client.WorkerGroupPlan) error {
 	writeGroupPlans(w.Err, plan)
-	question := describeConsent(plan.Change.GroupConsent, plan)
+	consent := plan.Change.GroupConsent
+	consent.Remove = slices.Concat(consent.Remove, plan.Change.Replace)
+	question := describeConsent(consent, plan.Currency)
 	deletes := w.change.End || w.change.Delete
 	enablesRepair := w.change.ReplaceAfter != "" && w.change.ReplaceAfter != "never"
 	switch {
@@ -100,11 +102,7 @@ func (w *workersCommand) checkDataConsent(plan client.WorkerGroupPlan) error {
 }
 
 // describeConsent returns the part of a question that asks for a sum and for removals, with a leading comma.
-func describeConsent(c client.GroupConsent, plans ...client.WorkerGroupPlan) (text string) {
-	var currency string
-	for _, plan := range plans {
-		currency, c.Remove = cmp.Or(currency, plan.Currency), slices.Concat(c.Remove, plan.Change.Replace)
-	}
+func describeConsent(c client.GroupConsent, currency string) (text string) {
 	if c.Monthly != "" {
 		text += ", pay up to " + strings.TrimSpace(c.Monthly+" "+currency) + " net per month" // an older manager sends none
 	}
@@ -119,9 +117,7 @@ func describeConsent(c client.GroupConsent, plans ...client.WorkerGroupPlan) (te
 
 func writeGroupPlans(w io.Writer, plans ...client.WorkerGroupPlan) {
 	for _, plan := range plans {
-		for _, sentence := range plan.Does {
-			writeIndented(w, "", sentence)
-		}
+		term.WritePlan(w, *cmp.Or(plan.Plan, &client.ResourcePlan{Notes: plan.Does})) // an older manager sends only sentences
 		fmt.Fprintln(w)
 	}
 }

@@ -33,7 +33,7 @@ func serverUseOf(o verb.Option) serverUse {
 	switch o.Source {
 	case verb.FreeServers:
 		return anyServer
-	case verb.Nodes, verb.ControlPlanes, verb.EtcdMembers:
+	case verb.Nodes, verb.ControlPlaneNodes, verb.EtcdMembers:
 		return clusterServer
 	}
 	return ""

@@ -3,13 +3,13 @@ package cli
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/resourceplan"
 )
 
 // createCommand is one run of server create.
@@ -118,16 +118,7 @@ func (f *createCommand) confirm(ctx context.Context, q client.Quote) error {
 }
 
 func writeServersQuote(t *term.Table, q client.Quote) {
-	t.Row("NAME", "ROLE", "TYPE", "LOCATION", q.Monthly.Currency+" NET/MONTH")
-	for _, s := range q.Servers {
-		t.Row(s.Name, s.Role, s.Type, s.Location, s.Monthly.Net)
-	}
-	fmt.Fprintln(t)
-	for _, note := range slices.Concat(q.Notes, []string{term.DescribeReplaced(q.Replaces), q.Limits, term.DescribeDuration(q)}) {
-		if note != "" {
-			fmt.Fprintln(t, term.StripControlChars(note))
-		}
-	}
-	fmt.Fprintf(t, "For cluster %s, billed to account %s, with IPv4 addresses.\n", q.Cluster, q.Account)
-	fmt.Fprintf(t, "Total: %s per month at current prices.\n", term.StripControlChars(fleet.Price(q.Monthly).String()))
+	plan := resourceplan.OfQuote(q)
+	plan.Summary, plan.Notes = "New servers for cluster "+q.Cluster+":", append(plan.Notes, term.DescribeDuration(q))
+	term.WritePlan(t, plan)
 }

@@ -9,11 +9,13 @@ import (
 	"github.com/talos-manager/talos-manager/internal/cli/clierr"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/cli/up"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/resourceplan"
 )
 
 func (p *program) upCommand() *cobra.Command {
 	var flags up.Flags
-	var patches []string
+	var patches, files []string
 	cmd := &cobra.Command{
 		Use: "up [CLUSTER]", Short: "Create a cluster on new or existing servers, with a kubeconfig",
 		Long: `Create a cluster on new Cloud servers or your existing Hetzner servers, and add it to your kubeconfig. The
@@ -23,6 +25,9 @@ defaults to the manager's only cluster, or to a new one named "first".
 --production adds a private network, an API load balancer, the firewall, and add-ons for load balancers, volumes and
 metrics. Each part has its own flag, which also switches it off. Two add-ons need the project's API token in the
 cluster: allow that at the prompt, or with --share-token. These flags, versions and patches apply only to a new cluster.
+
+With -f, the cluster comes from files, as with apply -f, and later changes to them are applied too. --print-file prints
+the file for the other flags. Workers from a file, or confirmed at the prompt, are in a node pool with auto-repair.
 
 It uses the manager from --url or the current context. If there is none, it starts one in the background, reachable only
 from the local machine.
@@ -35,6 +40,8 @@ Without a terminal, use flags. --yes never deletes data: that requires --answer 
 --disk-policy. If an install still needs input, the exit code is 11. --yes orders servers only together with --type.`,
 		Example: `  talos-manager up
   talos-manager up prod --type cpx32 --location fsn1,nbg1,hel1 --count 5 --production
+  talos-manager up prod --type cpx32 --location fsn1,nbg1,hel1 --count 5 --production --print-file > prod.yaml
+  talos-manager up -f prod.yaml
   talos-manager up lab --type cx23 --location fsn1 --count 1 --cni cilium --patch @tune.yaml --dry-run
   HCLOUD_TOKEN=$(cat token) talos-manager up prod --servers cp-1,worker-1 --yes
   talos-manager up prod --user '#ws+abc' --password-stdin --servers all --answer smallest --answer db-1=S675NX1T364492 --yes < password`,
@@ -50,10 +57,17 @@ Without a terminal, use flags. --yes never deletes data: that requires --answer 
 			if cmd.Flags().Changed("count") && flags.Cloud.Count < 1 {
 				return &term.UsageError{Text: "up: --count must be at least 1", Hint: "it is the total number of servers in the cluster"}
 			}
+			if err := p.readUpFiles(cmd, &flags, files); err != nil {
+				return err
+			}
 			return p.addTokenSourceHint(clierr.AddHint(up.Run(cmd.Context(), p.upEnv(), cluster, flags)))
 		},
 	}
 	addUpFlags(cmd, &flags)
+	cmd.Flags().StringArrayVarP(&files, "file", "f", nil, "file or directory that describes the cluster, or - for stdin (repeatable)")
+	cmd.Flags().StringSliceVar(&flags.AllowDelete, "allow-delete", nil, "with -f: servers that may be deleted, as in apply")
+	cmd.Flags().BoolVar(&flags.PrintFile, "print-file", false, "only print the file for these flags; needs no manager")
+	must(cmd.MarkFlagFilename("file", "yaml", "yml", "json"))
 	addSetupFlags(cmd, &flags.Setup, &patches)
 	p.completeFlag(cmd, "servers", serverNames)
 	p.completeFlag(cmd, "control-planes", serverNames)
@@ -61,6 +75,46 @@ Without a terminal, use flags. --yes never deletes data: that requires --answer 
 	p.completeFlag(cmd, "location", offeredLocations(&flags.Cloud.Account, &flags.Cloud.ServerType))
 	p.completeFlag(cmd, "account", accountNames)
 	return cmd
+}
+
+// readUpFiles refuses the flags that files replace, and reads the files.
+func (p *program) readUpFiles(cmd *cobra.Command, flags *up.Flags, paths []string) (err error) {
+	if len(paths) == 0 {
+		if len(flags.AllowDelete) > 0 {
+			return &term.UsageError{Text: "up: --allow-delete needs -f", Hint: "without files, up deletes nothing"}
+		}
+		return nil
+	}
+	for _, name := range []string{
+		"servers", "control-planes", "type", "location", "count", "account", "production", "create-network", "create-load-balancer",
+		"firewall", "addons", "cni", "schedule-on-control-planes", "talos-version", "kubernetes-version", "patch", "print-file",
+	} {
+		if cmd.Flags().Changed(name) {
+			return &term.UsageError{Text: "up: --" + name + " cannot be combined with -f", Hint: "put it in the file. Without -f, --print-file shows how"}
+		}
+	}
+	flags.Files, err = p.readFleetFiles(paths)
+	return err
+}
+
+func (p *program) applyFilesForUp(ctx context.Context, c *client.Client, flags up.Flags, wait bool) error {
+	in := fleetInput{request: client.FleetFiles{Files: flags.Files, ShareToken: flags.Setup.ShareToken}}
+	in.request.Remove = flags.AllowDelete
+	in.checkCost = func(plan client.FleetPlan) error {
+		return fleet.CheckMaxMonthly(resourceplan.Bought(plan.Plans), flags.MaxMonthly)
+	}
+	if flags.DryRun {
+		return p.planFiles(ctx, c, in, false)
+	}
+	plan, err := p.confirmAndApplyFiles(ctx, c, in, flags.Yes)
+	if err != nil {
+		return err
+	}
+	p.printOutdatedClusters(ctx, c, plan.Configs)
+	if !wait {
+		return nil
+	}
+	return p.awaitAppliedFiles(ctx, c, plan, flags.Timeout)
 }
 
 func addUpFlags(cmd *cobra.Command, o *up.Flags) {
@@ -123,6 +177,7 @@ func (p *program) upEnv() up.Env {
 		URL: p.url, Token: p.token, ContextName: p.context,
 		NewClient:          p.newClient,
 		CommandLineWith:    p.commandLineWith,
+		ApplyFiles:         p.applyFilesForUp,
 		ChooseServers:      p.chooseServers,
 		WarnIfEndpointDown: p.warnIfEndpointDown,
 		ReadCredentials: func(ctx context.Context, flags up.Flags, account *client.NewAccount) error {

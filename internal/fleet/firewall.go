@@ -169,3 +169,6 @@ type PublishedPort struct {
 	Protocol Protocol `json:"protocol"`
 	Port     uint16   `json:"port"`
 }
+
+// RestrictsKubernetes reports whether only some CIDRs reach the Kubernetes API. That would block a load balancer.
+func (s FirewallSettings) RestrictsKubernetes() bool { return s.On && len(s.Kubernetes) > 0 }

@@ -10,6 +10,12 @@ import (
 // DefaultGroup is the name of a cluster's group of workers if people give none.
 const DefaultGroup = "worker"
 
+// Defaults and limits of a node pool.
+const (
+	DefaultRepairAfter = 30 * time.Minute
+	MaxPoolSize        = 100
+)
+
 // WorkerGroup is a number of like Cloud workers that the manager keeps. Its members are the open orders that name it, and Added.
 type WorkerGroup struct {
 	ID        string

@@ -115,3 +115,12 @@ func (m *Manager) serverAndDriver(ctx context.Context, ref string) (fleet.Server
 	d, err := m.Drivers.Driver(ctx, s.AccountID)
 	return s, d, err
 }
+
+// DriverOf returns the driver of an account, which files may define without having stored it.
+func DriverOf(ctx context.Context, drivers Drivers, a fleet.Account) (provider.Driver, error) {
+	driver, err := drivers.Driver(ctx, a.ID)
+	if fleet.KindOf(err) == fleet.NotFound && a.Provider != "" {
+		return drivers.New(a)
+	}
+	return driver, err
+}

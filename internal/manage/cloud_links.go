@@ -32,6 +32,7 @@ type Linker struct {
 	Manager  *Manager
 	Accounts []fleet.Account
 	Clusters []fleet.Cluster
+	IsPlan   bool // saving checks the permissions, so a global reader may look names up
 }
 
 // Link is like Manager.LinkCloud.
@@ -132,7 +133,11 @@ type cloudObject[T any] struct {
 func findInCloud[T any](
 	ctx context.Context, l Linker, kind, ref string, list func(provider.NetworkDriver, context.Context) ([]T, error), identify func(T) (id, name string),
 ) (found cloudObject[T], err error) {
-	if err := rights.Check(ctx, rights.Level{Role: rights.Administrator}); err != nil { // they belong to the account, not to a cluster
+	need := rights.Level{Role: rights.Administrator} // they belong to the account, not to a cluster
+	if l.IsPlan {
+		need.Role = rights.Reader
+	}
+	if err := rights.Check(ctx, need); err != nil {
 		return found, err
 	}
 
@@ -174,10 +179,7 @@ func findInCloud[T any](
 }
 
 func (l Linker) driver(ctx context.Context, a fleet.Account) (provider.NetworkDriver, error) {
-	driver, err := l.Manager.Drivers.Driver(ctx, a.ID)
-	if fleet.KindOf(err) == fleet.NotFound { // files may define the account, too
-		driver, err = l.Manager.Drivers.New(a)
-	}
+	driver, err := DriverOf(ctx, l.Manager.Drivers, a)
 	if err != nil {
 		return nil, err
 	}

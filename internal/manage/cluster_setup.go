@@ -80,21 +80,27 @@ func setupPatches(ctx context.Context, c fleet.Cluster, setup client.ClusterSetu
 			return nil, err
 		}
 	}
+	all, err = RecipePatches(c.ConfigFormVersion(), setup)
+	for _, p := range setup.Patches {
+		all = append(all, field.Convert[fleet.Patch](p))
+	}
+	return all, err
+}
+
+// RecipePatches returns the patches of the recipes that a new cluster needs for its setup, in a config version.
+func RecipePatches(version string, setup client.ClusterSetup) (all []fleet.Patch, err error) {
 	for _, name := range setupRecipes(setup) {
 		r, err := recipe.Get(name)
 		if err != nil {
 			return nil, err
 		}
-		result, err := r.Apply(c.ConfigFormVersion(), nil)
+		result, err := r.Apply(version, nil)
 		if err != nil {
 			return nil, err
 		}
 		for _, p := range result.Patches {
 			all = append(all, fleet.Patch{Name: p.Name, Text: p.Text, Role: p.Role})
 		}
-	}
-	for _, p := range setup.Patches {
-		all = append(all, field.Convert[fleet.Patch](p))
 	}
 	return all, nil
 }

@@ -68,6 +68,13 @@ func (req Request) Warn(sentences ...string) string {
 	return JoinSentences(sentences)
 }
 
+// SetResources records what the operation buys and deletes, and adds the plan's warnings to those of a dry run.
+func (req Request) SetResources(p client.ResourcePlan) {
+	if req.Warn(p.Warnings...); req.dryRun != nil {
+		req.dryRun.Resources = &p
+	}
+}
+
 // NameLosses records that the question names these losses, so that confirming it accepts them.
 func (req Request) NameLosses(losses []string) {
 	if req.dryRun != nil {
@@ -95,14 +102,15 @@ func (req Request) targetName() string {
 // DryRunResult describes what an operation would do if started.
 type DryRunResult struct {
 	verb.Verb
-	Name     string         // of the server or cluster
-	Question fleet.Question // asked before it starts; without a text, its title describes what is already the case
-	Warnings []string       // the sentences of Question that a person must see before confirming; a roll-out has more in its steps
-	Plan     NodePlan
-	Losses   []string            // that Question names; see kube.Impact.Losses
-	Texts    []client.TextChange // the settings that it changes
-	Approval string              // sentences about the approval that it would wait for, or ""
-	Problem  error               // why it would be refused, or nil
+	Name      string         // of the server or cluster
+	Question  fleet.Question // asked before it starts; without a text, its title describes what is already the case
+	Warnings  []string       // the sentences of Question that a person must see before confirming; a roll-out has more in its steps
+	Plan      NodePlan
+	Losses    []string             // that Question names; see kube.Impact.Losses
+	Texts     []client.TextChange  // the settings that it changes
+	Approval  string               // sentences about the approval that it would wait for, or ""
+	Resources *client.ResourcePlan // nil unless it buys or deletes
+	Problem   error                // why it would be refused, or nil
 }
 
 // Start starts an operation on the server or cluster ref. options is the JSON form of the verb's options.
@@ -189,6 +197,9 @@ func (r *Runner) dryRun(ctx context.Context, def Definition, req Request) (DryRu
 	if result.Problem == nil && def.NeedsApproval(req.Server, req.Options) {
 		input, _ := json.Marshal(req.Options) // they were decoded from JSON
 		result.Approval, result.Problem = r.ForecastApproval(ctx, def.Kind, req.Cluster.ID, input)
+	}
+	if result.Resources != nil {
+		result.Resources.Consent.Approval = result.Approval
 	}
 	return result, ctx.Err()
 }

@@ -18,7 +18,7 @@ func (r *Runner) CheckServerOption(ctx context.Context, o verb.Option, clusterID
 	switch {
 	case o.FreeServer:
 		return r.Store.CheckUnambiguous(ctx, "", value)
-	case o.Source == verb.Nodes, o.Source == verb.ControlPlanes, o.Source == verb.EtcdMembers:
+	case o.Source == verb.Nodes, o.Source == verb.ControlPlaneNodes, o.Source == verb.EtcdMembers:
 		return r.Store.CheckUnambiguous(ctx, clusterID, value)
 	}
 	return nil
@@ -77,7 +77,7 @@ func (r *Runner) optionsToStore(ctx context.Context, req Request) (_ any, err er
 // resolveControlPlanes returns the options of req with the server's name for each control plane that they name: a recovery knows
 // control planes by these names. Any other word stays, because it may be a member of etcd without a server.
 func (r *Runner) resolveControlPlanes(ctx context.Context, req Request) (any, error) {
-	return rewriteOptions(req, verb.ControlPlanes, func(text string) (string, error) {
+	return rewriteOptions(req, verb.ControlPlaneNodes, func(text string) (string, error) {
 		servers, err := r.Store.Servers(ctx, store.ServerFilter{ClusterID: req.Cluster.ID, IncludeMissing: true, WithoutFacts: true})
 		if err != nil {
 			return "", err

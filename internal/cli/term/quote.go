@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
-	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -15,15 +14,6 @@ func DescribeDuration(q client.Quote) string {
 		return ""
 	}
 	return "This takes about " + FormatDuration(time.Duration(q.Seconds)*time.Second) + "."
-}
-
-// DescribeReplaced names the unfilled orders that a quote replaces, or returns "".
-func DescribeReplaced(orders []client.Order) string {
-	if len(orders) == 0 {
-		return ""
-	}
-	names := lists.Map(orders, func(o client.Order) string { return fmt.Sprintf("%s (%s in %s)", o.Name, o.Type, o.Location) })
-	return "This cancels " + fleet.FormatCount(len(orders), "unfilled order") + ": " + SummarizeNames(names) + "."
 }
 
 // ValidateMaxMonthly refuses a value of --max-monthly that is not an amount.

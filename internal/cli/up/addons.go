@@ -12,7 +12,7 @@ import (
 
 // savedAddons returns the add-ons that the cluster has or will get.
 func (u *upRun) savedAddons(ctx context.Context) ([]client.Addon, error) {
-	if !u.managerHasSetup {
+	if !u.manager.ClusterSetup {
 		return nil, nil
 	}
 	all, err := u.client.Addons(ctx, u.cluster.ID)

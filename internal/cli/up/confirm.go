@@ -12,6 +12,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/resourceplan"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 )
 
@@ -81,39 +82,49 @@ func (u *upRun) describeWork(w upWork, deliveryNote string) string {
 	if u.cluster.Endpoint != "" && u.cluster.Endpoint != fleet.PendingEndpoint {
 		lines[0] += ", at " + u.cluster.Endpoint
 	}
-	names := func(role string) []string {
-		return append(namesOf(w.withRole(role, w.toInstall())), w.quotedNames(role)...)
-	}
-	lines.add("control planes", names(client.ControlPlane)...)
-	lines.add("workers", names(client.Worker)...)
-	if len(w.quote.Servers) > 0 {
-		lines.add("new servers", append(describeQuote(w.quote), "billed to account "+w.quote.Account)...)
-	}
-	lines.addResources(w.quote)
+	lines.add("control planes", namesOf(w.withRole(client.ControlPlane, w.toInstall()))...)
+	lines.add("workers", namesOf(w.withRole(client.Worker, w.toInstall()))...)
 	if u.cluster.ID == "" {
 		lines.addSetup(u.flags.Setup)
 	}
 	lines.add("retry", lists.Map(w.stopped, func(o client.Operation) string {
 		return fmt.Sprintf("%s (%s at %q)", o.Subject(), o.State, verb.StepTitle(o.Step))
 	})...)
-
 	for _, o := range w.toRetry() {
 		lines.add("retry", describeStoppedOrder(o))
 	}
 
-	paragraphs := slices.Concat([]string{term.DescribeReplaced(w.replaced), describeCost(w), w.quote.Limits, u.describeRestarts(w), deliveryNote}, w.quote.Notes)
+	plan := w.resourcePlan()
+	plan.Notes = slices.Concat(plan.Notes, []string{u.describeRestarts(w), deliveryNote}, w.preview.Notes)
 	if silent := filterServers(w.toInstall(), u.isSilent); len(silent) > 0 {
-		paragraphs = append(paragraphs, "Warning: "+describeSilent(silent))
+		plan.Warnings = append(plan.Warnings, describeSilent(silent))
 	}
-	if warning := fleet.SingleEndpointWarning(u.cluster.Name); u.installsBehindOneAddress(w) && !slices.Contains(paragraphs, warning) {
-		paragraphs = append(paragraphs, warning)
+	if warning := fleet.SingleEndpointWarning(u.cluster.Name); u.installsBehindOneAddress(w) && !slices.Contains(plan.Warnings, warning) {
+		plan.Warnings = append(plan.Warnings, warning)
 	}
-	for _, text := range slices.Concat(paragraphs, w.preview.Notes, u.roleWarnings(w)) {
-		if text != "" {
-			lines = append(lines, "", term.WrapText(text, term.MaxTextWidth))
-		}
+	u.addRoleWarnings(&plan, w)
+
+	var text strings.Builder
+	fmt.Fprintln(&text, strings.Join(lines, "\n"))
+	if len(plan.Rows) == 0 {
+		fmt.Fprintln(&text)
 	}
-	return strings.Join(lines, "\n")
+	term.WritePlan(&text, plan)
+	return strings.TrimSpace(text.String())
+}
+
+// resourcePlan returns the quote's plan, with the orders that this run cancels or tries again.
+func (w orderWork) resourcePlan() client.ResourcePlan {
+	plan := resourceplan.OfQuote(w.quote)
+	rows := lists.Map(w.replaced, resourceplan.Cancel)
+	for _, o := range withoutServer(w.toRetry()) {
+		rows = append(rows, client.ResourceChange{
+			Kind: resourceplan.KindOf(fleet.Role(o.Role)), Name: o.Name, Action: client.ActionCreate,
+			After: resourceplan.Describe(o.Type, o.Location), Monthly: o.Agreed,
+		})
+	}
+	plan.Rows = append(rows, resourceplan.Rows(plan, client.ActionCreate)...)
+	return plan
 }
 
 // installsBehindOneAddress reports whether the run installs one of three or more control planes, while the endpoint is
@@ -125,14 +136,6 @@ func (u *upRun) installsBehindOneAddress(w upWork) bool {
 	}
 	isEndpoint := func(s client.Server) bool { return s.Address() == endpoint.Hostname() }
 	return slices.ContainsFunc(w.withRole(client.ControlPlane, w.members, w.added), isEndpoint)
-}
-
-func describeCost(w upWork) string {
-	sum, servers := w.addedCost()
-	if servers == 0 {
-		return ""
-	}
-	return "This adds " + sum.String() + " per month at current prices, including IPv4 addresses. Hetzner bills a server until you destroy it."
 }
 
 // describeRestarts returns what happens to the servers that exist, or "" if the run touches none.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/cli/clierr"
+	"github.com/talos-manager/talos-manager/internal/cli/localmanager"
 	"github.com/talos-manager/talos-manager/internal/cli/progress"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -50,7 +51,7 @@ func (d *downRun) run(ctx context.Context, name string) (err error) {
 		if err != nil {
 			return err
 		}
-		return d.Print(preview, func(t *term.Table) { fmt.Fprintln(t, d.describe(preview)) })
+		return d.Print(preview, func(t *term.Table) { term.WritePlan(t, d.planOf(preview)) })
 	}
 
 	op, err := d.destroy(ctx)
@@ -72,11 +73,11 @@ func (d *downRun) run(ctx context.Context, name string) (err error) {
 
 // connectToExisting starts a local manager that has stopped, but never creates one.
 func (d *downRun) connectToExisting(ctx context.Context, name string) error {
-	local, err := d.findLocalManager()
+	local, err := localmanager.Find(d.URL, d.ContextName)
 	if err != nil {
 		return err
 	}
-	if local != nil && local.contextName == "" && local.isEmpty() {
+	if local != nil && local.Context == "" && local.IsEmpty() {
 		return fleet.Errorf(fleet.NotFound, "no cluster %q: there is no local manager", name).
 			WithHint("specify its manager with --url or --context")
 	}
@@ -163,37 +164,34 @@ func (d *downRun) preview(ctx context.Context) (client.OperationPreview, error) 
 	return preview, clierr.OfPreview(preview, err)
 }
 
-// describe returns the manager's question as a list, with what happens on this computer.
-func (d *downRun) describe(preview client.OperationPreview) string {
-	lines := strings.Split(preview.Question, "\n")
+// planOf returns the manager's plan, with what happens on this computer. An older manager sends only its question.
+func (d *downRun) planOf(preview client.OperationPreview) client.ResourcePlan {
+	plan := *cmp.Or(preview.Plan, &client.ResourcePlan{Summary: preview.Question, Notes: []string{preview.Approval}})
 	for _, file := range findOwnContexts(d.cluster) {
-		lines = append(lines, fmt.Sprintf("The kubectl context %s is removed from %s.", strings.Join(file.contexts, ", "), file.path))
+		note := fmt.Sprintf("The kubectl context %s is removed from %s.", strings.Join(file.contexts, ", "), file.path)
+		plan.Notes = append(plan.Notes, note)
 	}
-	if preview.Approval != "" {
-		lines = append(lines, preview.Approval)
-	}
-	for i := 1; i < len(lines); i++ {
-		lines[i] = "  - " + strings.ReplaceAll(term.WrapText(lines[i], term.MaxTextWidth-4), "\n", "\n    ")
-	}
-	return term.StripControlChars(strings.Join(lines, "\n"))
+	return plan
 }
 
-// confirm asks a second time only if the cluster has changed while the prompt was open.
+// confirm asks a second time only if the resources have changed while the prompt was open.
 func (d *downRun) confirm(ctx context.Context) error {
-	for confirmed := ""; ; {
+	for confirmed := (*client.ResourcePlan)(nil); ; {
 		preview, err := d.preview(ctx)
-		if err != nil || preview.Question == confirmed {
+		plan := d.planOf(preview)
+		if err != nil || confirmed != nil && slices.Equal(plan.Rows, confirmed.Rows) {
 			return err
 		}
-		if confirmed != "" {
+		if confirmed != nil {
 			d.Notef("\nThe cluster has changed in the meantime.")
 		}
-		d.Notef("%s\n", d.describe(preview))
+		term.WritePlan(d.Err, plan)
+		d.Notef("")
 		checkName := func(typed string) error { return term.CheckTypedName(typed, d.cluster.Name) }
 		if err := d.ConfirmLoss(ctx, d.Yes, "cluster "+d.cluster.Name, checkName); err != nil || d.Yes {
 			return err
 		}
-		confirmed = preview.Question
+		confirmed = &plan
 	}
 }
 

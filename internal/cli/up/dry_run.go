@@ -6,6 +6,7 @@ import (
 	"os"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/localmanager"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
@@ -44,13 +45,13 @@ func (u *upRun) connectTemporary(ctx context.Context) (err error) {
 		return err
 	}
 	// An interrupted start would leave a process with an unknown ID.
-	running, _, err := u.ensureRunning(context.WithoutCancel(ctx), u.temporary.dir, anyLocalAddress)
+	running, _, err := localmanager.EnsureRunning(context.WithoutCancel(ctx), u.Terminal, u.temporary.dir, localmanager.AnyAddress)
 	if err != nil {
 		return err
 	}
 	u.temporary.pid = running.PID
 	u.local.DataDir, u.local.URL = u.temporary.dir, running.URL
-	u.client, err = u.local.login(ctx)
+	u.client, err = u.local.Login(ctx)
 	return err
 }
 

@@ -28,6 +28,9 @@ type Env struct {
 	// ReadCredentials completes account from stdin, the environment or prompts.
 	ReadCredentials func(ctx context.Context, flags Flags, account *client.NewAccount) error
 
+	// ApplyFiles does what apply -f does, or plan -f for a dry run. With wait, it follows the work that the files start.
+	ApplyFiles func(ctx context.Context, c *client.Client, flags Flags, wait bool) error
+
 	// These print the same as cluster list, cluster health and cluster kubeconfig.
 	ShowClusters       func(client.List[client.Cluster]) error
 	WriteHealth        func(*term.Table, client.ClusterHealth)

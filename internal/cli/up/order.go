@@ -13,6 +13,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/cli/clierr"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/placement"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 )
 
@@ -85,7 +86,9 @@ func (u *upRun) checkCloudFlags() error {
 }
 
 // mayAskForOrders is false with --yes, which must never agree to a sum that follows from questions.
-func (u *upRun) mayAskForOrders() bool { return u.IsInteractive() && !u.flags.Yes }
+func (u *upRun) mayAskForOrders() bool {
+	return u.IsInteractive() && !u.flags.Yes && !u.flags.PrintFile
+}
 
 func (u *upRun) findOrders(ctx context.Context) (w orderWork, err error) {
 	l, err := u.client.Orders(ctx, u.cluster.ID)
@@ -153,8 +156,8 @@ func (w upWork) missingRoles(count int, keepsSingle bool) (planes, workers int) 
 	replacesPlanes := slices.ContainsFunc(w.replaced, isControlPlaneOrder)
 	switch {
 	case !replacesPlanes && (chosenByHand || keepsSingle && has != 2):
-	case count >= 3 && has+missing >= 3:
-		planes = max(0, 3-has)
+	case count >= placement.ControlPlanes && has+missing >= placement.ControlPlanes:
+		planes = max(0, placement.ControlPlanes-has)
 	case has == 0:
 		planes = min(1, missing)
 	}
@@ -188,6 +191,9 @@ func (u *upRun) quoteMissingServers(ctx context.Context, w *upWork) (err error) 
 	}
 
 	n := client.NewServers{Cluster: u.cluster.ID, Account: u.payingAccount(), Type: f.ServerType, Locations: f.Locations}
+	if u.manager.ClusterSpec {
+		n.Total = f.Count
+	}
 	wantsThree := u.flags.Setup.Production && u.cluster.LoadBalancer != "" // also after a recovery has left one
 	n.ControlPlanes, n.Workers = w.missingRoles(f.Count, !u.cluster.BootstrappedAt.IsZero() && !wantsThree)
 	w.request = n
@@ -200,13 +206,8 @@ func (u *upRun) quoteMissingServers(ctx context.Context, w *upWork) (err error) 
 
 // inspectBeforeOrdering checks that a bootstrapped cluster needs new servers and can admit them. It sets w.acceptsPods.
 func (u *upRun) inspectBeforeOrdering(ctx context.Context, w *upWork) error {
-	if u.cluster.ID == "" {
+	if u.cluster.BootstrappedAt.IsZero() {
 		return nil
-	}
-	if u.cluster.BootstrappedAt.IsZero() { // an earlier run has created it
-		layer, err := u.client.Layer(ctx, client.LayerRef{Scope: client.ScopeCluster, Owner: u.cluster.Name})
-		w.acceptsPods = hasPatch(layer, fleet.RecipeControlPlanePods)
-		return err
 	}
 	h, err := u.client.ClusterHealth(ctx, u.cluster.ID)
 	if err != nil {
@@ -219,7 +220,7 @@ func (u *upRun) inspectBeforeOrdering(ctx context.Context, w *upWork) error {
 			u.cluster.Name, k.Problem).
 			WithHint("new servers need it to join. Find the cause: %s", fleet.Command("cluster health", u.cluster.Name))
 	}
-	w.acceptsPods = len(k.Nodes) > 0 && k.SchedulingWarning == ""
+	w.acceptsPods = w.acceptsPods || len(k.Nodes) > 0 && k.SchedulingWarning == ""
 	return u.checkNoUncountedNodes(*w, k.Nodes)
 }
 
@@ -246,7 +247,7 @@ func (u *upRun) payingAccount() string { return cmp.Or(u.flags.Cloud.Account, u.
 // dropUnwantedRetry keeps --yes alone from creating the servers of stopped orders. A running cluster goes on without them.
 func (u *upRun) dropUnwantedRetry(w *upWork) error {
 	missing := withoutServer(w.toRetry())
-	if !u.flags.Yes || u.flags.Cloud.isSet() || len(missing) == 0 {
+	if !u.flags.Yes || u.flags.Cloud.isSet() || u.flags.Files != nil || len(missing) == 0 {
 		return nil
 	}
 	o := missing[0]
@@ -309,21 +310,6 @@ func (w orderWork) addedCost() (sum fleet.Price, servers int) {
 		sum, servers = sum.Add(fleet.Price(o.Agreed)), servers+1
 	}
 	return sum, servers
-}
-
-// describeQuote returns "5 × cpx32 in fsn1" for each type and location.
-func describeQuote(q client.Quote) (parts []string) {
-	kinds := lists.Map(q.Servers, func(s client.QuotedServer) string { return s.Type + " in " + s.Location })
-	counts := map[string]int{}
-	for _, kind := range kinds {
-		counts[kind]++
-	}
-	for i, kind := range kinds {
-		if slices.Index(kinds, kind) == i {
-			parts = append(parts, fmt.Sprintf("%d × %s", counts[kind], kind))
-		}
-	}
-	return parts
 }
 
 // startOrders tries stopped orders again and makes the new ones. It returns the operation that works them off.

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/client"
-	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/addon"
@@ -74,15 +73,9 @@ func (u *upRun) resolveSetup() error {
 
 // checkSetup refuses flags that the manager or the cluster would not honor.
 func (u *upRun) checkSetup(ctx context.Context) error {
-	version, err := u.client.Version(ctx)
-	if err != nil {
-		return err
-	}
-	u.managerHasSetup = version.ClusterSetup
-
 	s := u.flags.Setup
 	switch {
-	case !u.managerHasSetup && (s.hasClusterSetup() || s.wantsResources()):
+	case !u.manager.ClusterSetup && (s.hasClusterSetup() || s.wantsResources()):
 		return fleet.Errorf(fleet.Refused, "the manager at %s is too old for these flags of up", u.client.URL()).
 			WithHint("upgrade it to this version")
 	case u.createsResources() && u.flags.namesServers():
@@ -113,7 +106,7 @@ func (u *upRun) createsResources() bool {
 // planes, because they may add the workers later.
 func (u *upRun) proposeScheduling(workers int) {
 	s := &u.flags.Setup
-	if u.cluster.ID == "" && u.managerHasSetup && !s.has("schedule-on-control-planes") {
+	if u.cluster.ID == "" && u.manager.ClusterSetup && !s.has("schedule-on-control-planes") {
 		s.ScheduleOnControlPlanes = workers == 0 && (s.Production || u.mayAskForOrders())
 	}
 }
@@ -124,6 +117,7 @@ func (u *upRun) quote(ctx context.Context, w *orderWork, s SetupFlags) (err erro
 	if u.cluster.ID == "" {
 		n.NewCluster = s.newCluster(u.cluster.Name)
 	}
+	n.InPool = u.manager.ClusterSpec && u.mayAskForOrders() && n.Workers > 0 // --yes has never allowed auto-repair
 	n.CreateNetwork = s.CreateNetwork && u.cluster.CloudNetwork == ""
 	n.CreateLoadBalancer = s.CreateLoadBalancer && u.cluster.LoadBalancer == ""
 	w.quote, err = u.client.QuoteServers(ctx, *n)
@@ -134,7 +128,7 @@ func (u *upRun) quote(ctx context.Context, w *orderWork, s SetupFlags) (err erro
 // proposeProduction offers --production for a quoted new cluster, unless a flag has decided that.
 func (u *upRun) proposeProduction(ctx context.Context, w *orderWork) error {
 	isDecided := u.flags.Setup.has("production", "create-network", "create-load-balancer", "addons")
-	if u.cluster.ID != "" || isDecided || !u.mayAskForOrders() || !u.managerHasSetup || u.flags.DryRun {
+	if u.cluster.ID != "" || isDecided || !u.mayAskForOrders() || !u.manager.ClusterSetup || u.flags.DryRun {
 		return nil
 	}
 	setup, offer := u.flags.Setup.withProduction(), *w
@@ -157,8 +151,6 @@ func (u *upRun) proposeProduction(ctx context.Context, w *orderWork) error {
 	u.Notef("")
 	err = u.confirmToken(ctx, offer.quote.TokenWarning)
 	if _, declined := errors.AsType[*term.UsageError](err); !declined {
-		notShownYet := func(note string) bool { return slices.Contains(w.quote.Notes, note) }
-		offer.quote.Notes = lists.Filter(offer.quote.Notes, notShownYet)
 		*w = offer
 		return err
 	}

@@ -10,6 +10,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/addon"
+	"github.com/talos-manager/talos-manager/internal/fleet/clusterspec"
+	"github.com/talos-manager/talos-manager/internal/fleet/placement"
+	"github.com/talos-manager/talos-manager/internal/fleet/resourceplan"
 )
 
 // planLines is the text of a plan.
@@ -26,9 +29,9 @@ func (p *planLines) add(title string, values ...string) {
 
 func (p *planLines) addResources(q client.Quote) {
 	for _, r := range q.Resources {
-		cost := "free"
-		if price := fleet.Price(r.Monthly); price.Exceeds(fleet.Price{Net: "0", Currency: price.Currency}) {
-			cost = price.Net + " " + price.Currency + " net per month"
+		cost := resourceplan.FormatPrice(r.Monthly)
+		if fleet.IsAmount(r.Monthly.Net) {
+			cost += " net per month"
 		}
 		p.add(strings.ReplaceAll(r.Kind, "-", " "), r.Name, r.Details, cost)
 	}
@@ -58,35 +61,29 @@ func describeOffer(s SetupFlags, production, plain client.Quote) string {
 		lines.add(name, builtin.Description)
 	}
 	lines.add("monthly cost", fleet.Price(production.Monthly).String()+" in total", "instead of "+plain.Monthly.Net+" net")
-	for _, note := range production.Notes {
-		if !slices.Contains(plain.Notes, note) {
-			lines = append(lines, "", term.WrapText(note, term.MaxTextWidth))
-		}
-	}
 	return strings.Join(lines, "\n")
 }
 
-// roleWarnings returns what the cluster cannot do with its numbers of control planes and workers.
-func (u *upRun) roleWarnings(w upWork) (warnings []string) {
-	s := u.flags.Setup
-	switch planes := w.countRole(client.ControlPlane); {
-	case planes == 2:
-		warnings = append(warnings, "Warning: with two control planes, losing either one stops the cluster. Use one or three.")
-	case planes == 1 && s.Production:
-		warnings = append(warnings, "Warning: with one control plane, the cluster is not highly available. That needs three.")
-	case planes >= 3 && w.quote.NewCluster && !s.CreateLoadBalancer:
-		warnings = append(warnings, "To start with an API load balancer, add --create-load-balancer to this command.")
-	}
-	if w.countRole(client.Worker) > 0 || s.ScheduleOnControlPlanes || w.acceptsPods {
-		return warnings
+// addRoleWarnings says what the cluster cannot do with its numbers of control planes and workers, and which flag helps.
+func (u *upRun) addRoleWarnings(plan *client.ResourcePlan, w upWork) {
+	s, planes := u.flags.Setup, w.countRole(client.ControlPlane)
+	runsPods := w.countRole(client.Worker) > 0 || s.ScheduleOnControlPlanes || w.acceptsPods
+	if isQuoted := w.quote.NewCluster && w.quote.Plan != nil; !isQuoted {
+		wantsOne := planes == 1 && !s.Production // and knows what that means
+		if wantsOne {
+			planes = 0
+		}
+		plan.Warnings = slices.Concat(plan.Warnings, clusterspec.Warnings(planes, runsPods))
 	}
 
-	text := "Warning: the cluster has no worker, and by default control planes do not run your pods"
-	if u.cluster.ID != "" { // its patches may allow that already
-		return append(warnings, text+". The recipe control-plane-workloads changes that.")
+	if planes >= placement.ControlPlanes && w.quote.NewCluster && !s.CreateLoadBalancer {
+		plan.Notes = append(plan.Notes, "To start with an API load balancer, add --create-load-balancer to this command.")
 	}
-	if slices.Contains(s.Addons, client.AddonCloudController) {
-		text += ", so load balancers have no targets"
+	switch {
+	case runsPods:
+	case u.cluster.ID == "":
+		plan.Notes = append(plan.Notes, "To run pods on the control planes, add --schedule-on-control-planes.")
+	default:
+		plan.Notes = append(plan.Notes, "To run pods on the control planes, apply the recipe control-plane-workloads.")
 	}
-	return append(warnings, text+". To change that, add --schedule-on-control-planes.")
 }

@@ -74,6 +74,13 @@ func (u *upRun) planWork(ctx context.Context) (upWork, error) {
 }
 
 func (u *upRun) checkWork(ctx context.Context, w *upWork) error {
+	if u.cluster.ID != "" && u.manager.ClusterSetup { // an earlier run may have chosen it
+		layer, err := u.client.Layer(ctx, client.LayerRef{Scope: client.ScopeCluster, Owner: u.cluster.Name})
+		if err != nil {
+			return err
+		}
+		w.acceptsPods = w.acceptsPods || hasPatch(layer, fleet.RecipeControlPlanePods)
+	}
 	if err := u.checkControlPlanes(ctx, w); err != nil {
 		return err
 	}

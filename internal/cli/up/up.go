@@ -17,11 +17,16 @@ import (
 	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/base/wait"
 	"github.com/talos-manager/talos-manager/internal/cli/contexts"
+	"github.com/talos-manager/talos-manager/internal/cli/localmanager"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/clusterspec"
 )
 
-const defaultClusterName = "first"
+const (
+	defaultClusterName = "first"
+	lockPollInterval   = 50 * time.Millisecond
+)
 
 // Flags hold the answers to the questions of up.
 type Flags struct {
@@ -36,13 +41,16 @@ type Flags struct {
 	MaxMonthly                string
 	Setup                     SetupFlags
 	Timeout                   time.Duration
+	Files                     []client.File // replace the flags that describe the cluster
+	AllowDelete               []string
+	PrintFile                 bool
 }
 
 // upRun is one run of up. It keeps no state between runs: each one reads from the manager what is left to do.
 type upRun struct {
 	Env
 	flags   Flags
-	local   *localManager // nil for a manager that up does not start
+	local   *localmanager.Manager // nil for a manager that up does not start
 	client  *client.Client
 	cluster client.Cluster // without an ID until it is created
 	answers installAnswers
@@ -53,17 +61,24 @@ type upRun struct {
 	account           client.Ref                    // has the given credentials; zero if none were given
 	foreignNodes      map[string]client.ForeignNode // by server ID; set by findForeignNodes
 
-	temporary       temporaryManager // zero unless a dry run has started one
-	managerHasSetup bool             // false for earlier releases
-	askedForToken   bool             // the user has answered the prompt about the token in the cluster
-	addons          []client.Addon   // set by readHealth
-	retriedAddonsAt time.Time
+	temporary        temporaryManager // zero unless a dry run has started one
+	manager          client.Version   // says what earlier releases lack
+	filesHaveAccount bool
+	askedForToken    bool           // the user has answered the prompt about the token in the cluster
+	addons           []client.Addon // set by readHealth
+	retriedAddonsAt  time.Time
 }
 
 // Run runs up for a cluster. If cluster is "", it takes the manager's only cluster, or creates one.
 func Run(ctx context.Context, env Env, cluster string, flags Flags) error {
 	u := &upRun{Env: env, flags: flags, cluster: client.Cluster{Name: cluster}}
 	if err := u.checkFlags(); err != nil {
+		return err
+	}
+	if flags.PrintFile {
+		return u.printFile()
+	}
+	if err := u.readFiles(ctx); err != nil {
 		return err
 	}
 	defer u.temporary.remove()
@@ -102,12 +117,15 @@ func (u *upRun) checkAnswersForNewManager() error {
 	if u.IsInteractive() {
 		return nil
 	}
-	problems := []error{u.checkCredentialsGiven()}
-	if !u.flags.addsServers() {
+	var problems []error
+	if !u.filesHaveAccount {
+		problems = append(problems, u.checkCredentialsGiven())
+	}
+	if !u.flags.addsServers() && u.flags.Files == nil {
 		problems = append(problems, missingServers())
 	}
 	if !u.flags.Yes && !u.flags.DryRun {
-		problems = append(problems, missingConfirmation(u.flags.Cloud.isSet()))
+		problems = append(problems, missingConfirmation(u.flags.Cloud.isSet() || u.flags.Files != nil))
 	}
 	return errors.Join(problems...)
 }
@@ -136,6 +154,14 @@ func (u *upRun) run(ctx context.Context) error {
 	defer unlock()
 	if err := u.connect(ctx); err != nil {
 		return err
+	}
+	if u.manager, err = u.client.Version(ctx); err != nil {
+		return err
+	}
+	if u.flags.Files != nil {
+		if err := u.applyFiles(ctx); err != nil || u.flags.DryRun {
+			return err
+		}
 	}
 	clusters, err := u.client.Clusters(ctx)
 	if err != nil {
@@ -183,7 +209,7 @@ func (u *upRun) lock(ctx context.Context) (unlock func(), err error) {
 	}
 	if !lock.Locked() {
 		u.Notef("waiting for another talos-manager up on this machine; it may need input")
-		err = wait.Until(ctx, "another up", managerPollInterval, func(context.Context) (bool, error) { return lock.TryLock() })
+		err = wait.Until(ctx, "another up", lockPollInterval, func(context.Context) (bool, error) { return lock.TryLock() })
 	}
 	if err != nil {
 		return nil, err
@@ -231,6 +257,9 @@ func (u *upRun) finish(ctx context.Context, h client.ClusterHealth) (err error) 
 	if h.Kubernetes.Version != "" {
 		kubectl, err = u.ensureKubeconfig(ctx)
 	}
+	if missing := u.missingControlPlanes(); missing != nil && isComplete(h) {
+		return errors.Join(u.Print(u.cluster, func(t *term.Table) { u.WriteHealth(t, h) }), missing, err)
+	}
 	if !isComplete(h) {
 		problem := fmt.Errorf("cluster %s is not healthy:\n  %s", u.cluster.Name, strings.Join(healthProblems(h), "\n  "))
 		return errors.Join(u.Print(u.cluster, func(t *term.Table) { u.WriteHealth(t, h) }), problem, err)
@@ -254,14 +283,15 @@ func (u *upRun) finish(ctx context.Context, h client.ClusterHealth) (err error) 
 		}
 		fmt.Fprintf(t, "  use it\t%s get nodes\n", kubectl)
 		fmt.Fprintf(t, "  open the console\t%s\n", u.client.URL())
-		fmt.Fprintf(t, "  add servers\ttalos-manager up %s %s\n", u.cluster.Name, u.flagsForMoreServers(len(h.Nodes)))
+		fmt.Fprintf(t, "  add servers\t%s\n", u.commandForMoreServers(ctx, len(h.Nodes)))
 		if u.cluster.Firewall {
 			fmt.Fprintf(t, "  open ports\ttalos-manager firewall enable %s --port web\n", u.cluster.Name)
 		}
 		fmt.Fprintf(t, "  remove it\ttalos-manager down %s\n", u.cluster.Name)
 		if u.local != nil {
+			fmt.Fprintf(t, "  admin password\t%s\n", u.local.PasswordFile())
 			fmt.Fprintf(t, "  move the manager\ttalos-manager move USER@SERVER --host NAME\n")
-			fmt.Fprintf(t, "Until then, only this machine has the cluster's keys: back up the data directory.\n")
+			fmt.Fprintf(t, "Until then, only this machine has the cluster's keys: back up the data directory, %s\n", u.local.DataDir)
 		}
 	})
 }
@@ -278,11 +308,35 @@ func (u *upRun) noteWhyNoPodStarts(k client.KubernetesHealth) {
 	}
 }
 
-func (u *upRun) flagsForMoreServers(nodes int) string {
-	if f := u.flags.Cloud; f.ServerType != "" && len(f.Locations) > 0 {
-		return fmt.Sprintf("--type %s --location %s --count %d", f.ServerType, strings.Join(f.Locations, ","), nodes+1)
+// missingControlPlanes returns an error if the cluster has fewer control planes than were ordered for it.
+func (u *upRun) missingControlPlanes() error {
+	has, wanted := u.cluster.Servers.ControlPlanes, 0
+	switch spec := u.cluster.Spec; {
+	case spec != nil:
+		wanted = spec.ControlPlanes.Count
+	case has == 2 && u.flags.Cloud.Count > 0 && u.manager.ClusterSpec: // --count never orders two
+		wanted = 3
 	}
-	return "--servers NAME"
+	if has >= wanted {
+		return nil
+	}
+	return fleet.Errorf(fleet.Refused, "cluster %s is not healthy: it has %d of its %d control planes", u.cluster.Name, has, wanted).
+		WithHint("to order what is missing: %s", clusterspec.Command(u.cluster.Name, "--wait"))
+}
+
+func (u *upRun) commandForMoreServers(ctx context.Context, nodes int) string {
+	if pools, _ := u.client.WorkerGroups(ctx, u.cluster.ID); len(pools.Items) > 0 { // without them, the other hints work too
+		g := pools.Items[0]
+		return fmt.Sprintf("talos-manager pool scale %s %s --count %d", u.cluster.Name, g.Name, g.Count+1)
+	}
+	f := u.flags.Cloud
+	if spec := u.cluster.Spec; spec != nil && f.ServerType == "" {
+		f.ServerType, f.Locations = spec.ControlPlanes.Type, spec.ControlPlanes.Locations
+	}
+	if f.ServerType == "" || len(f.Locations) == 0 {
+		return "talos-manager up " + u.cluster.Name + " --servers NAME"
+	}
+	return fmt.Sprintf("talos-manager up %s --type %s --location %s --count %d", u.cluster.Name, f.ServerType, strings.Join(f.Locations, ","), nodes+1)
 }
 
 // isComplete reports whether the cluster is healthy, or only lacks what the user installs with its kubeconfig.

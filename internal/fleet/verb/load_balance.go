@@ -29,6 +29,9 @@ var LoadBalance = Verb{
 	},
 }
 
+// BalancerVerb returns LoadBalance, for the operation that starts it as a child.
+func BalancerVerb() Verb { return LoadBalance }
+
 // LoadBalanceOptions are the options of LoadBalance.
 type LoadBalanceOptions struct {
 	Confirmation

@@ -53,7 +53,7 @@ const (
 	Snapshots               Source = "snapshot"
 	EtcdMembers             Source = "etcd member"
 	Nodes                   Source = "nodes"
-	ControlPlanes           Source = "control planes"
+	ControlPlaneNodes       Source = "control planes"
 	Volumes                 Source = "volumes"
 	Disks                   Source = "disks"
 	UploadedExtensions      Source = "uploaded extension"

@@ -26,5 +26,6 @@ func (v Verb) IsRollout() bool {
 
 // ConfirmsPreview reports whether a request may limit its consent to what a preview has shown.
 func (v Verb) ConfirmsPreview() bool {
-	return v.IsRollout() || v.Wipes && v.NeedsConfirmation() && v.Target() == Server
+	wipesServer := v.Wipes && v.NeedsConfirmation() && v.Target() == Server
+	return v.IsRollout() || wipesServer || v.BindsPlan
 }

@@ -74,6 +74,7 @@ type Verb struct {
 	RollsOutImages    bool   // gives all nodes the images of their settings
 	KeepsState        bool   // what other operations observed of the server stays valid
 	Part              string // the affected part of the target, e.g. "etcd"
+	BindsPlan         bool   // it buys and deletes only what its confirmed preview has listed
 	TrialOnly         bool   // offered only during a config trial, by its own buttons
 
 	// HiddenCommand omits the command from help, because a flag of another command starts the operation.
@@ -151,7 +152,7 @@ var registry = []Verb{
 	ApplyCluster, Keep, Revert, Encrypt, EncryptCluster, Upgrade, UpgradeCluster, Kubernetes, Rollback,
 	InstallServerExtension, RemoveServerExtension, InstallClusterExtension, RemoveClusterExtension, Cordon,
 	Drain, Uncordon, Shutdown, Power, RenewEtcd, Reset, Leave, Destroy, Replace, Defragment, Recover,
-	DestroyCluster, RotateCA, Firewall, Addons, Order, ReplaceWorker, Backup, LoadBalance, Request,
+	DestroyCluster, RotateCA, Firewall, Addons, Order, ReplaceWorker, Backup, LoadBalance, ControlPlanes, Request,
 }
 
 // All returns all operations in display order.

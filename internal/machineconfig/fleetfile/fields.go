@@ -12,9 +12,9 @@ import (
 
 // structField is a field of a document or of one of its parts.
 type structField struct {
-	name     string
-	index    []int
-	required bool
+	name, alias string
+	index       []int
+	required    bool
 }
 
 var fieldCache sync.Map // reflect.Type to []structField
@@ -28,7 +28,7 @@ func structFields(t reflect.Type) []structField {
 	for _, f := range reflect.VisibleFields(t) {
 		name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
 		if name != "" && name != "-" {
-			fields = append(fields, structField{name, f.Index, !strings.Contains(options, "omit")})
+			fields = append(fields, structField{name, f.Tag.Get("alias"), f.Index, !strings.Contains(options, "omit")})
 		}
 	}
 	fieldCache.Store(t, fields)

@@ -1,7 +1,7 @@
 // Package fleetfile reads and writes the fleet as YAML: one document for each account, schematic, config, cluster, rule, server,
-// group of workers and alert channel.
+// node pool and alert channel.
 //
-// It knows the format and nothing else: package manage looks up names and validates values. It does no I/O, and its errors never
+// It knows the format and nothing else: package gitops looks up names and validates values. It does no I/O, and its errors never
 // quote a value that may be secret.
 package fleetfile
 
@@ -29,7 +29,15 @@ type Fleet struct {
 type Header struct {
 	Name   string `json:"name" doc:"1 to 63 characters: a-z, 0-9 and '-'"`
 	Source Source `json:"-"`
+	// Kind, if set, is written in place of the document's released kind. Read leaves it empty.
+	Kind string `json:"-"`
 }
+
+// NodePool is the kind of a WorkerGroup in the terms of the CLI.
+const NodePool = "NodePool"
+
+// kindAliases maps the CLI's terms to the released kinds. A field has its alias in the tag "alias".
+var kindAliases = map[string]string{NodePool: "WorkerGroup", "AlertChannel": "Notifier"}
 
 // Origin returns where the document was read.
 func (h Header) Origin() Source { return h.Source }
@@ -126,20 +134,21 @@ type Config struct {
 // Cluster is a cluster with its layers, policy, gates, backup plan, firewall and add-ons.
 type Cluster struct {
 	Header
-	Endpoint          string `json:"endpoint" doc:"Kubernetes API endpoint, as https://HOST:6443"`
-	Issuer            string `json:"issuer,omitempty" doc:"issuer of service account tokens, if the endpoint has changed since the cluster was created"`
-	TalosVersion      string `json:"talosVersion,omitempty" doc:"Talos version, like v1.14.1; v1.14 matches any patch release. With an upgrade policy, this is the minimum version" numeric:"true"`
-	KubernetesVersion string `json:"kubernetesVersion,omitempty" doc:"Kubernetes version, like v1.36.3; v1.36 matches any patch release" numeric:"true"`
-	ConfigForm        string `json:"configForm,omitempty" numeric:"true"`
-	Config            string `json:"config,omitempty" doc:"default config for its servers"`
-	Schematic         string `json:"schematic,omitempty" doc:"default schematic for its servers"`
-	VSwitch           string `json:"vSwitch,omitempty" doc:"vSwitch for its dedicated (bare metal) servers: name, VLAN or ACCOUNT/NAME" numeric:"true"`
-	PrivateNetwork    string `json:"privateNetwork,omitempty" doc:"CIDR of its servers' private addresses, like 10.0.0.0/16"`
-	PrivateMTU        int    `json:"privateMTU,omitempty"`
-	LoadBalancer      string `json:"loadBalancer,omitempty" numeric:"true" doc:"existing Hetzner Cloud load balancer whose targets track the healthy control planes"`
-	CloudNetwork      string `json:"cloudNetwork,omitempty" numeric:"true" doc:"existing Hetzner Cloud network that new Cloud servers join"`
-	DiskPolicy        string `json:"diskPolicy,omitempty" doc:"what installs may overwrite without confirmation"`
-	Secrets           Value  `json:"secrets,omitempty" doc:"Talos secrets bundle. If omitted, a new cluster gets new secrets"`
+	Cloud             *client.ClusterSpec `json:"cloud,omitempty" doc:"what the manager orders at Hetzner Cloud; omitting it deletes nothing"`
+	Endpoint          string              `json:"endpoint,omitempty" doc:"Kubernetes API endpoint, as https://HOST:6443. With cloud, the default is the load balancer or the first control plane"`
+	Issuer            string              `json:"issuer,omitempty" doc:"issuer of service account tokens, if the endpoint has changed since the cluster was created"`
+	TalosVersion      string              `json:"talosVersion,omitempty" doc:"Talos version, like v1.14.1; v1.14 matches any patch release. With an upgrade policy, this is the minimum version" numeric:"true"`
+	KubernetesVersion string              `json:"kubernetesVersion,omitempty" doc:"Kubernetes version, like v1.36.3; v1.36 matches any patch release" numeric:"true"`
+	ConfigForm        string              `json:"configForm,omitempty" alias:"configVersion" numeric:"true"`
+	Config            string              `json:"config,omitempty" doc:"default config for its servers"`
+	Schematic         string              `json:"schematic,omitempty" doc:"default schematic for its servers"`
+	VSwitch           string              `json:"vSwitch,omitempty" doc:"vSwitch for its dedicated (bare metal) servers: name, VLAN or ACCOUNT/NAME" numeric:"true"`
+	PrivateNetwork    string              `json:"privateNetwork,omitempty" doc:"CIDR of its servers' private addresses, like 10.0.0.0/16"`
+	PrivateMTU        int                 `json:"privateMTU,omitempty"`
+	LoadBalancer      string              `json:"loadBalancer,omitempty" numeric:"true" doc:"existing Hetzner Cloud load balancer whose targets track the healthy control planes"`
+	CloudNetwork      string              `json:"cloudNetwork,omitempty" numeric:"true" doc:"existing Hetzner Cloud network that new Cloud servers join"`
+	DiskPolicy        string              `json:"diskPolicy,omitempty" doc:"what installs may overwrite without confirmation"`
+	Secrets           Value               `json:"secrets,omitempty" doc:"Talos secrets bundle. If omitted, a new cluster gets new secrets"`
 	Layer
 	ControlPlanes Layer                     `json:"controlPlanes,omitempty" doc:"patches and variables for control planes"`
 	Workers       Layer                     `json:"workers,omitempty" doc:"patches and variables for workers"`
@@ -208,11 +217,11 @@ type Server struct {
 // WorkerGroup is a group of Cloud workers. The servers that it orders need no documents.
 type WorkerGroup struct {
 	Header       `doc:"CLUSTER/POOL, like prod/worker"`
-	Account      string   `json:"account" doc:"Cloud project that is billed"`
+	Account      string   `json:"account,omitempty" doc:"Cloud project that is billed; default: that of its cluster, or the only one"`
 	Type         string   `json:"type" doc:"type of new servers, like cpx32"`
 	Locations    []string `json:"locations" doc:"locations to spread new servers across"`
 	Count        int      `json:"count" doc:"desired number of workers"`
-	ReplaceAfter string   `json:"replaceAfter,omitempty" doc:"how long a node may be down before auto-repair replaces it, or never; default: 30m"`
+	ReplaceAfter string   `json:"replaceAfter,omitempty" alias:"autoRepairAfter" doc:"how long a node may be down before auto-repair replaces it, or never; default: 30m"`
 
 	Config    string            `json:"config,omitempty" doc:"config of its members, instead of the cluster's"`
 	Schematic string            `json:"schematic,omitempty" doc:"schematic of its members, instead of the cluster's"`

@@ -95,7 +95,7 @@ func (r *reader) readDocument(root *yaml.Node) {
 	list.SetLen(list.Len() + 1)
 	doc := list.Index(list.Len() - 1)
 	r.fieldLines = make(map[string]int, len(root.Content)/2)
-	r.title = kind
+	r.title = yamlnode.Text(root, "kind")
 	if name := yamlnode.Get(root, "name"); name != nil && name.Value != "" {
 		r.title += " " + showKey(name.Value)
 	}
@@ -124,11 +124,14 @@ var schematicKeys = []string{"customization", "overlay", "owner"}
 
 func (r *reader) readKind(root *yaml.Node) (string, bool) {
 	kind := yamlnode.Get(root, "kind")
-	if kind != nil && r.lists[kind.Value].IsValid() {
-		return kind.Value, true
+	if kind != nil {
+		if name := cmp.Or(kindAliases[kind.Value], kind.Value); r.lists[name].IsValid() {
+			return name, true
+		}
 	}
 
-	kinds := slices.Sorted(maps.Keys(r.lists))
+	kinds := slices.AppendSeq(slices.Collect(maps.Keys(r.lists)), maps.Keys(kindAliases))
+	slices.Sort(kinds)
 	hint := "valid kinds are " + strings.Join(kinds, ", ")
 	switch {
 	case root.Kind != yaml.MappingNode:

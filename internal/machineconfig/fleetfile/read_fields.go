@@ -166,9 +166,12 @@ func (r *reader) readStruct(n *yaml.Node, v reflect.Value, path string, line int
 	fields := structFields(v.Type())
 	var suggested []string // a misspelled field is not also reported as missing
 	for key, value := range yamlnode.Pairs(n) {
-		switch i := slices.IndexFunc(fields, func(f structField) bool { return f.name == key.Value }); {
+		isKey := func(f structField) bool { return f.name == key.Value || f.alias != "" && f.alias == key.Value }
+		switch i := slices.IndexFunc(fields, isKey); {
+		case i >= 0 && fields[i].name != key.Value && yamlnode.Get(n, fields[i].name) != nil:
+			r.report(key.Line, invalid("%s is another name for %s", key.Value, fields[i].name).WithHint("keep one of them"))
 		case i >= 0:
-			r.readField(key, value, v.FieldByIndex(fields[i].index), fleet.JoinFieldPath(path, key.Value))
+			r.readField(key, value, v.FieldByIndex(fields[i].index), fleet.JoinFieldPath(path, fields[i].name))
 		case slices.Contains(extra, key.Value):
 			r.fieldLines[key.Value] = key.Line
 		default:

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"maps"
 	"reflect"
+	"slices"
 	"strings"
 
 	"github.com/talos-manager/talos-manager/client"
@@ -53,6 +55,11 @@ func documentSchema() *jsonSchema {
 		Definitions: map[string]*jsonSchema{"Patch": structSchema(reflect.TypeFor[Patch]())},
 	}
 	root.Definitions["Patch"].Description = "A change to machine configs, in the patches of a config, cluster, role or server."
+	addKind := func(name, definition string) {
+		kinds.Enum = append(kinds.Enum, name)
+		hasKind := &jsonSchema{Type: "object", Required: []string{"kind"}, Properties: map[string]*jsonSchema{"kind": {Const: name}}}
+		root.AllOf = append(root.AllOf, &jsonSchema{If: hasKind, Then: definitionRef(definition)})
+	}
 
 	for list := range reflect.TypeFor[Fleet]().Fields() {
 		t := list.Type.Elem()
@@ -65,9 +72,10 @@ func documentSchema() *jsonSchema {
 		s.Properties["kind"] = &jsonSchema{Description: s.Description}
 		root.Definitions[kind] = s
 
-		kinds.Enum = append(kinds.Enum, kind)
-		hasKind := &jsonSchema{Type: "object", Required: []string{"kind"}, Properties: map[string]*jsonSchema{"kind": {Const: kind}}}
-		root.AllOf = append(root.AllOf, &jsonSchema{If: hasKind, Then: definitionRef(kind)})
+		addKind(kind, kind)
+	}
+	for _, alias := range slices.Sorted(maps.Keys(kindAliases)) {
+		addKind(alias, kindAliases[alias])
 	}
 	root.Definitions["Secrets"].Properties["sops"] = &jsonSchema{Description: "written by SOPS, if the document is encrypted", Type: "object"}
 	return root
@@ -88,7 +96,9 @@ func structSchema(t reflect.Type) *jsonSchema {
 			property.Type = []string{"string", "number"}
 		}
 
-		s.Properties[f.name] = property
+		if s.Properties[f.name] = property; f.alias != "" {
+			s.Properties[f.alias] = property
+		}
 		if f.required {
 			s.Required = append(s.Required, f.name)
 		}

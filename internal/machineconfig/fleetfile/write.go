@@ -2,6 +2,7 @@ package fleetfile
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/base64"
 	"fmt"
@@ -33,7 +34,7 @@ func Write(f Fleet) []byte {
 				w.WriteString("---\n")
 			}
 			w.inline = yamlnode.NewParser(yamlnode.Patch)
-			w.WriteString("kind: " + kind + "\n")
+			w.WriteString("kind: " + cmp.Or(headerOf(doc).Kind, kind) + "\n")
 			w.writeStruct(doc, "", "")
 			if schematic, ok := doc.Addr().Interface().(*Schematic); ok {
 				w.WriteString(formatSchematic(string(schematic.YAML)))

@@ -41,6 +41,11 @@ func Open(ctx context.Context, s *store.Store, drivers DriverSource, accountRef 
 	if err != nil {
 		return nil, err
 	}
+	return New(ctx, s, a, driver)
+}
+
+// New is like Open for an account that need not be stored.
+func New(ctx context.Context, s *store.Store, a fleet.Account, driver provider.Driver) (*Project, error) {
 	cloud, ok := driver.(provider.ResourceDriver)
 	if !ok {
 		return nil, fleet.Errorf(fleet.Invalid, "account %s is not a Cloud project", a.Name).WithHint("the manager creates and deletes only Cloud servers")

@@ -20,14 +20,14 @@ import (
 func (p *Project) PlanResource(
 	ctx context.Context, catalog provider.Catalog, c fleet.Cluster, kind, location string,
 ) (fleet.ResourceOrder, error) {
-	o := fleet.ResourceOrder{ClusterID: c.ID, AccountID: p.Account.ID, Kind: kind, Name: c.Name, Location: location}
+	o := fleet.ResourceOrder{ClusterID: c.ID, AccountID: p.Account.ID, Kind: kind, Name: fleet.ResourceName(c.Name, kind), Location: location}
 	offer, err := catalog.FindBalancer(location)
 	if err != nil {
 		return o, err
 	}
 	o.Zone, o.Agreed = offer.Zone, fleet.Price{Currency: offer.Monthly.Currency}
 	if kind == fleet.BalancerOrder {
-		o.Name, o.Agreed = c.Name+"-api", offer.Monthly
+		o.Agreed = offer.Monthly
 		if err := CheckFirewallAllowsBalancer(ctx, p.store, &c, o.Name); err != nil {
 			return o, err
 		}
@@ -158,7 +158,7 @@ func (p *Project) sendResourceOrder(
 
 func CheckFirewallAllowsBalancer(ctx context.Context, s *store.Store, c *fleet.Cluster, name string) error {
 	firewall, err := s.Firewall(ctx, c.ID)
-	if err == nil && firewall.Settings.On && len(firewall.Settings.Kubernetes) > 0 {
+	if err == nil && firewall.Settings.RestrictsKubernetes() {
 		return fleet.Errorf(fleet.Refused, "the firewall of %s restricts the Kubernetes API by CIDR, and would block load balancer %s", c.Name, name).
 			WithHint("leave it open, protected by certificates: %s", fleet.Command("cluster firewall", c.Name, "on", "--kubernetes-cidr", "everywhere"))
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/extract"
 	"github.com/talos-manager/talos-manager/internal/manage/takeover"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
@@ -51,7 +52,11 @@ func (ad *Adopter) AdoptNodes(ctx context.Context, actor, ref string, options Op
 	if err != nil {
 		return out, err
 	}
-	for _, n := range ad.probeCandidates(ctx, cluster, servers) {
+	found := ad.probeCandidates(ctx, cluster, servers)
+	if cluster, err = ad.adoptEndpoint(ctx, cluster, found); err != nil {
+		return out, err
+	}
+	for _, n := range found {
 		if n.Talos == "" && len(options.Servers) == 0 {
 			out.Unanswered++
 			continue
@@ -87,6 +92,21 @@ func (ad *Adopter) AdoptNodes(ctx context.Context, actor, ref string, options Op
 		}
 	}
 	return out, ctx.Err()
+}
+
+// adoptEndpoint gives a cluster from files without an endpoint the one that its control planes use.
+func (ad *Adopter) adoptEndpoint(ctx context.Context, c fleet.Cluster, nodes []Node) (fleet.Cluster, error) {
+	i := slices.IndexFunc(nodes, func(n Node) bool { return n.Err == nil && n.Role == fleet.ControlPlane })
+	if c.Endpoint != fleet.PendingEndpoint || i < 0 {
+		return c, nil
+	}
+	info, err := extract.ReadCluster(nodes[i].config)
+	if err != nil {
+		return c, err
+	}
+	running := c
+	running.Endpoint = info.Endpoint
+	return running, ad.Store.PatchCluster(ctx, c, running)
 }
 
 // refuseLoneWorkers refuses all nodes unless a control plane among them can be adopted.

@@ -4,6 +4,10 @@ import (
 	"context"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/fleetfile"
+	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/manage/cloudproject"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
 )
 
@@ -31,4 +35,35 @@ func (o *Operations) readCatalog(ctx context.Context, accountID string) (provide
 		return provider.Catalog{}, err
 	}
 	return driver.Catalog(ctx)
+}
+
+// HighestPrice returns what a server costs per month in the most expensive of its locations.
+func HighestPrice(catalog provider.Catalog, serverType string, locations ...string) (most fleet.Price, err error) {
+	if _, err := catalog.FindType(serverType); err != nil {
+		return most, fleetfile.AtField("type", err)
+	}
+	offers, err := catalog.FindOffers(serverType, locations)
+	if err != nil {
+		return most, fleetfile.AtField("locations", err)
+	}
+	for _, offer := range offers {
+		if offer.Monthly.Exceeds(most) {
+			most = offer.Monthly
+		}
+	}
+	return most, nil
+}
+
+// OpenProject returns the project of an account that need not be stored, and its types and prices.
+func (o *Operations) OpenProject(ctx context.Context, a fleet.Account) (*cloudproject.Project, provider.Catalog, error) {
+	driver, err := manage.DriverOf(ctx, o.Manager.Drivers, a)
+	if err != nil {
+		return nil, provider.Catalog{}, err
+	}
+	project, err := cloudproject.New(ctx, o.Store, a, driver)
+	if err != nil {
+		return nil, provider.Catalog{}, err
+	}
+	catalog, err := project.Driver.Catalog(ctx)
+	return project, catalog, err
 }

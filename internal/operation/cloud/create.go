@@ -9,6 +9,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/clusterspec"
 	"github.com/talos-manager/talos-manager/internal/fleet/placement"
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -25,7 +26,7 @@ type Ordered struct {
 // Create stores the orders of a request, with its new cluster if it has one, and starts the operation that works them off. It
 // refuses a request that has not agreed to today's sum. A repeated idempotency key returns the first result.
 func (o *Operations) Create(ctx context.Context, actor string, n client.NewServers) (out Ordered, err error) {
-	if err := checkMayOrder(ctx); err != nil {
+	if err := CheckMayOrder(ctx); err != nil {
 		return out, err
 	}
 	if n.IdempotencyKey != "" {
@@ -48,21 +49,15 @@ func (o *Operations) storeOrders(ctx context.Context, actor string, n client.New
 		return out, err
 	}
 
-	addOrders := func(e *store.Edit, c fleet.Cluster) error {
-		out.Orders = nil
-		if err := o.replaceOrders(ctx, e, actor, q); err != nil {
+	addOrders := func(e *store.Edit, c fleet.Cluster) (err error) {
+		if out.Orders, err = o.WriteQuote(ctx, e, actor, q, c.ID); err != nil {
 			return err
 		}
-		if err := orderResources(ctx, e, q, c.ID); err != nil {
+		if err := e.ChangeClusterSpec(ctx, c.ID, q.updateSpec); err != nil {
 			return err
 		}
-		for _, b := range q.batches {
-			b.ClusterID, b.AccountID, b.Actor = c.ID, q.accountID, actor
-			added, err := AddOrders(ctx, e, b)
-			if err != nil {
-				return err
-			}
-			out.Orders = append(out.Orders, added...)
+		if err := CheckTotal(ctx, e, c, "", n.Total); err != nil {
+			return err
 		}
 		return recordRequest(ctx, e, request, c.ID, out)
 	}
@@ -70,13 +65,68 @@ func (o *Operations) storeOrders(ctx context.Context, actor string, n client.New
 		newCluster := *n.NewCluster
 		newCluster.Endpoint = cmp.Or(newCluster.Endpoint, fleet.PendingEndpoint)
 		out.Cluster, err = o.Manager.CreateClusterWith(ctx, actor, newCluster, q.setup, addOrders)
-	} else if out.Cluster, err = o.Store.Cluster(ctx, q.clusterID); err == nil {
+	} else if out.Cluster, err = o.Store.Cluster(ctx, q.cluster.ID); err == nil {
 		err = o.Store.Edit(ctx, "order servers for "+q.Cluster, nil, func(e *store.Edit) error { return addOrders(e, out.Cluster) })
 	}
 	if err != nil {
 		return Ordered{}, err
 	}
 	return out, nil
+}
+
+// WriteQuote stores the orders of a quote. Call StartOrders after the edit.
+func (o *Operations) WriteQuote(
+	ctx context.Context, e *store.Edit, actor string, q *Quote, clusterID string,
+) (orders []fleet.Order, err error) {
+	if err := o.ReplaceOrders(ctx, e, actor, clusterID, q.replaced, q.request.ControlPlanes > 0); err != nil {
+		return nil, err
+	}
+	if err := orderResources(ctx, e, q, clusterID); err != nil {
+		return nil, err
+	}
+	if err := q.growPool(ctx, e, actor, clusterID, o.Now()); err != nil {
+		return nil, err
+	}
+	for _, b := range q.batches {
+		b.ClusterID, b.AccountID, b.Actor = clusterID, q.accountID, actor
+		added, err := AddOrders(ctx, e, b)
+		if err != nil {
+			return nil, err
+		}
+		orders = append(orders, added...)
+	}
+	return orders, nil
+}
+
+// updateSpec records the first control planes of a cluster as its spec. Later ones only raise the count: another type is
+// often a stand-in for one that is sold out.
+func (q *Quote) updateSpec(spec *fleet.ClusterSpec) {
+	n := q.request
+	total := q.planes.expected() + n.ControlPlanes
+	switch {
+	case n.ControlPlanes == 0 || !clusterspec.IsValidCount(total):
+	case q.planes.expected() == 0 && q.cluster.BootstrappedAt.IsZero():
+		spec.AccountID = q.accountID
+		spec.ControlPlanes = fleet.ControlPlaneSpec{Type: cmp.Or(n.ControlPlaneType, n.Type), Locations: n.Locations, Count: total}
+		spec.CreateNetwork = n.CreateNetwork || spec.CreateNetwork && q.cluster.CloudNetwork != ""
+		spec.CreateLoadBalancer = n.CreateLoadBalancer || spec.CreateLoadBalancer && q.cluster.LoadBalancer != ""
+	case spec.Exists():
+		spec.ControlPlanes.Count = max(spec.ControlPlanes.Count, total)
+	}
+}
+
+// CheckTotal refuses an edit after which a cluster has more than total servers of a role, or of all roles for "".
+// It keeps two simultaneous requests for one size from both buying. A total of 0 is no limit.
+func CheckTotal(ctx context.Context, e *store.Edit, c fleet.Cluster, role fleet.Role, total int) error {
+	if total == 0 {
+		return nil
+	}
+	n, err := e.CountMembers(ctx, c.ID, role)
+	if err != nil || n <= total {
+		return err
+	}
+	return fleet.Errorf(fleet.Conflict, "cluster %s would have %d servers instead of %d, so nothing was ordered", c.Name, n, total).
+		WithHint("another request has added servers. Repeat the command")
 }
 
 func (o *Operations) startOrdered(ctx context.Context, actor string, out Ordered) (_ Ordered, err error) {
@@ -87,8 +137,8 @@ func (o *Operations) startOrdered(ctx context.Context, actor string, out Ordered
 	return out, nil
 }
 
-// checkMayOrder requires an administrator everywhere, because an order spends the money of an account.
-func checkMayOrder(ctx context.Context) error {
+// CheckMayOrder requires an administrator everywhere, because an order spends the money of an account.
+func CheckMayOrder(ctx context.Context) error {
 	return rights.Check(ctx, rights.Level{Role: rights.Administrator})
 }
 
@@ -112,9 +162,10 @@ type Batch struct {
 	Count                                int
 	fleet.OrderSpec
 
-	prices map[string]fleet.Price // by location; if set, each order's Agreed is the price of its first location
-	Roll   fleet.GroupRoll        // its members do not count when servers are spread across locations
-	peers  []fleet.Server         // they do count, although they are in no group
+	prices  map[string]fleet.Price // by location; if set, each order's Agreed is the price of its first location
+	Roll    fleet.GroupRoll        // its members do not count when servers are spread across locations
+	peers   []fleet.Server         // they do count, although they are in no group
+	members []fleet.Order          // of its group, for a quote
 }
 
 // AddOrders stores and audits the orders of a batch. Their numbers follow the highest that was ever used, and each tries first the
@@ -136,15 +187,21 @@ func AddOrders(ctx context.Context, e *store.Edit, b Batch) ([]fleet.Order, erro
 	}
 
 	for i, order := range orders {
-		if orders[i], err = e.CreateOrder(ctx, order); err != nil {
-			return nil, err
-		}
-		text := fmt.Sprintf("ordered %s: %s in %s, for at most %s per month", order.Name, order.Type, strings.Join(order.Locations, " or "), order.Agreed)
-		if err := e.Audit(ctx, b.Actor, "order.create", "cluster", b.ClusterID, text); err != nil {
+		if orders[i], err = AddOrder(ctx, e, order); err != nil {
 			return nil, err
 		}
 	}
 	return orders, nil
+}
+
+// AddOrder stores and audits one order.
+func AddOrder(ctx context.Context, e *store.Edit, order fleet.Order) (fleet.Order, error) {
+	order, err := e.CreateOrder(ctx, order)
+	if err != nil {
+		return order, err
+	}
+	text := fmt.Sprintf("ordered %s: %s in %s, for at most %s per month", order.Name, order.Type, strings.Join(order.Locations, " or "), order.Agreed)
+	return order, e.Audit(ctx, order.Actor, "order.create", "cluster", order.ClusterID, text)
 }
 
 // plan returns the batch's orders, numbered after highest and spread around the servers of group.
@@ -199,7 +256,7 @@ func DescribeOrder(order fleet.Order, clusterName string) client.Order {
 		ID: order.ID, Name: order.Name, State: string(order.State), Cluster: clusterName, Role: string(order.Role), Type: order.Type,
 		Location: locationOf(order), Agreed: client.Price(order.Agreed.Rounded()), ProviderID: order.ProviderID, Server: order.ServerID,
 		Problem: order.Problem, Actor: order.Actor, CreatedAt: order.CreatedAt,
-		Unfilled: IsUnfilled(order), AwaitsControlPlane: isSecondControlPlane(order),
+		Unfilled: IsUnfilled(order), AwaitsControlPlane: IsSecondControlPlane(order), InPool: order.GroupID != "",
 	}
 	if order.Problem != "" && !out.Unfilled {
 		out.RetryAt = order.RetryAt

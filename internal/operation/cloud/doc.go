@@ -1,4 +1,4 @@
-// Package cloud implements the operations that create and delete Cloud servers. Package operation has the shared parts.
+// Package cloud implements the operations that create Cloud servers, networks and API load balancers.
 //
 // Every server that it creates has an order, which is stored before the provider is asked: see fleet.OrderState. No order makes two
 // servers, and nothing is ordered at a price that nobody has agreed to.
@@ -16,7 +16,7 @@
 //     API load balancer, if the request had them (resources.go).
 //  4. It records and assigns each server, sets the endpoint of a new cluster, and starts the usual install as its
 //     child.
-//  5. Only operation/node/destroy_order.go deletes a server, by the ID in its order.
+//  5. Only package teardown deletes a server, by the ID in its order.
 //  6. down starts cluster.destroy, which stops orders and pools, wipes or deletes every server, and then resets or
 //     deletes the cluster record.
 package cloud

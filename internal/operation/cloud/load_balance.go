@@ -7,13 +7,14 @@ import (
 	"slices"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/resourceplan"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
-	"github.com/talos-manager/talos-manager/internal/manage/cloudproject"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/balancer"
 	"github.com/talos-manager/talos-manager/internal/operation/cluster"
-	"github.com/talos-manager/talos-manager/internal/remote/provider"
+	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
@@ -31,7 +32,7 @@ func (o *Operations) loadBalanceDefinition() operation.Definition {
 			return err
 		}),
 		Confirmation: operation.TypedPreview(o.loadBalanceQuestion),
-		CheckRights:  func(ctx context.Context, _ fleet.Operation, _ []byte) error { return checkMayOrder(ctx) },
+		CheckRights:  func(ctx context.Context, _ fleet.Operation, _ []byte) error { return CheckMayOrder(ctx) },
 		OnCancel:     func(ctx context.Context, run *workflow.Run) error { return run.CancelChildren(ctx) },
 		RetryPoint: func(context.Context, fleet.Operation, fleet.Server) (string, []workflow.Edit, error) {
 			return "", []workflow.Edit{retriedKey.To(fleet.NewID())}, nil
@@ -45,12 +46,13 @@ func (o *Operations) loadBalanceDefinition() operation.Definition {
 	}
 }
 
-func hasBalancer(c fleet.Cluster) bool { return c.Cloud.Balancer.ID != "" && !c.BalancerStatus().Gone }
+// HasBalancer reports whether a cluster has an API load balancer that still exists.
+func HasBalancer(c fleet.Cluster) bool { return c.Cloud.Balancer.ID != "" && !c.BalancerStatus().Gone }
 
 // planBalancer runs all checks, and returns the order. It is zero if the cluster already has a load balancer.
 func (o *Operations) planBalancer(ctx context.Context, req loadBalanceRequest) (order fleet.ResourceOrder, err error) {
 	c, limit := req.Cluster, req.Options.MaxMonthly
-	if err := checkMayOrder(ctx); err != nil { // a dry run reads the project too
+	if err := CheckMayOrder(ctx); err != nil { // a dry run reads the project too
 		return order, err
 	}
 	if limit != "" && !fleet.IsAmount(limit) {
@@ -60,18 +62,18 @@ func (o *Operations) planBalancer(ctx context.Context, req loadBalanceRequest) (
 	if err := o.Store.CheckNotBeingDestroyed(ctx, c.ID); err != nil {
 		return order, err
 	}
-	if err := o.clusters.CheckEndpointCanMove(ctx, c, req.Options.InvalidateTokens); err != nil || hasBalancer(c) {
+	if err := o.clusters.CheckEndpointCanMove(ctx, c, req.Options.InvalidateTokens); err != nil || HasBalancer(c) {
 		return order, err
 	}
 
-	if order, err = o.placeBalancer(ctx, c, req.Options.Account); err != nil {
+	if order, err = o.PlaceBalancer(ctx, c, req.Options.Account); err != nil {
 		return order, err
 	}
 	return order, fleet.CheckMaxMonthly(order.Agreed, limit)
 }
 
-// placeBalancer chooses the project and location of a Cloud control plane, and checks that all can be targets.
-func (o *Operations) placeBalancer(
+// PlaceBalancer chooses the project and location of a Cloud control plane, and checks that all can be targets.
+func (o *Operations) PlaceBalancer(
 	ctx context.Context, c fleet.Cluster, account string,
 ) (order fleet.ResourceOrder, err error) {
 	const dedicatedLocation = "fsn1" // all dedicated servers are in its network zone
@@ -87,7 +89,7 @@ func (o *Operations) placeBalancer(
 	if err != nil {
 		return order, err
 	}
-	project, catalog, err := o.openProject(ctx, a.ID)
+	project, catalog, err := o.OpenProject(ctx, a)
 	if err != nil {
 		return order, err
 	}
@@ -109,30 +111,31 @@ func (o *Operations) placeBalancer(
 	return order, nil
 }
 
-func (o *Operations) openProject(ctx context.Context, accountID string) (*cloudproject.Project, provider.Catalog, error) {
-	project, err := cloudproject.Open(ctx, o.Store, o.Drivers, accountID)
-	if err != nil {
-		return nil, provider.Catalog{}, err
-	}
-	catalog, err := project.Driver.Catalog(ctx)
-	return project, catalog, err
-}
-
 func (o *Operations) loadBalanceQuestion(ctx context.Context, req loadBalanceRequest) (fleet.Question, error) {
 	c := req.Cluster
 	order, err := o.planBalancer(ctx, req)
-	cost := fmt.Sprintf("It already has load balancer %s, so nothing is ordered.", c.LoadBalancer)
-	if !hasBalancer(c) {
-		cost = fmt.Sprintf("Load balancer %s (%s in %s) costs %s per month. %s",
-			order.Name, provider.BalancerType, order.Location, order.Agreed, fleet.BalancerNote)
+	if err != nil {
+		return fleet.Question{}, err
 	}
 	q := fleet.Question{Title: "Move the endpoint of " + c.Name + " to a load balancer?", Answers: []string{c.Name}}
-	q.Text = q.Title + req.Warn(cost) + " No node reboots, but the API servers restart one at a time."
-	if req.Options.InvalidateTokens {
-		q.Text += req.Warn("Pods may be unable to use the Kubernetes API until you restart them.")
+	p := client.ResourcePlan{Summary: q.Title, Notes: []string{EndpointMoveNote}}
+	if HasBalancer(c) {
+		p.Warnings = []string{fmt.Sprintf("It already has load balancer %s, so nothing is ordered.", c.LoadBalancer)}
+	} else {
+		p.Rows, p.Consent.Monthly = []client.ResourceChange{ResourceRow(order)}, resourceplan.Price(order.Agreed)
+		p.Warnings = []string{fmt.Sprintf("Load balancer %s (%s) costs %s per month. %s",
+			order.Name, p.Rows[0].After, order.Agreed, fleet.BalancerNote)}
 	}
-	return q, err
+	if req.Options.InvalidateTokens {
+		p.Warnings = append(p.Warnings, "Pods may be unable to use the Kubernetes API until you restart them.")
+	}
+	req.SetResources(p)
+	q.Text = q.Title + operation.JoinSentences(slices.Concat(p.Warnings, p.Notes))
+	return q, nil
 }
+
+// EndpointMoveNote belongs in every plan that moves the endpoint of a running cluster.
+const EndpointMoveNote = "No node reboots, but the API servers restart one at a time."
 
 // noteBalancerOrder fixes the price, so that a later retry does not pay more.
 func (o *Operations) noteBalancerOrder(ctx context.Context, run *workflow.Run, req loadBalanceRequest) error {
@@ -145,21 +148,28 @@ func (o *Operations) noteBalancerOrder(ctx context.Context, run *workflow.Run, r
 
 func (o *Operations) createBalancer(ctx context.Context, run *workflow.Run, c fleet.Cluster) error {
 	order, err := balancerOrderKey.Get(run)
-	if err != nil || order.Name == "" || hasBalancer(c) {
+	if err != nil || order.Name == "" || HasBalancer(c) {
 		return err
 	}
 	if err := o.CheckNotStale(ctx, run, order.AccountID); err != nil {
 		return err
 	}
-	project, catalog, err := o.openProject(ctx, order.AccountID)
+	a, err := o.Account(ctx, order.AccountID)
+	if err != nil {
+		return err
+	}
+	project, catalog, err := o.OpenProject(ctx, a)
 	if err != nil {
 		return err
 	}
 	r, err := project.CreateResource(ctx, run.Operation().Actor, catalog, order, o.Now())
-	if err == nil {
-		run.Log(ctx, "created %s at %s, for %s per month", r.Title(), r.Address, order.Agreed)
+	if err != nil {
+		return o.WaitIfBusy(err, "Hetzner to create the load balancer")
 	}
-	return o.WaitIfBusy(err, "Hetzner to create the load balancer")
+	run.Log(ctx, "created %s at %s, for %s per month", r.Title(), r.Address, order.Agreed)
+	return o.Store.Edit(ctx, "save the spec of "+c.Name, nil, func(e *store.Edit) error {
+		return e.ChangeClusterSpec(ctx, c.ID, func(spec *fleet.ClusterSpec) { spec.CreateLoadBalancer = true })
+	})
 }
 
 // waitForBalancer relies on Hetzner's health check, because the API's certificate does not name the new address yet.
@@ -177,7 +187,7 @@ func (o *Operations) waitForBalancer(ctx context.Context, run *workflow.Run, c f
 
 func (o *Operations) moveEndpoint(ctx context.Context, run *workflow.Run, req loadBalanceRequest) error {
 	c := req.Cluster
-	if !hasBalancer(c) {
+	if !HasBalancer(c) {
 		return fleet.Errorf(fleet.Refused, "cluster %s no longer has a load balancer",
 			c.Name).WithHint("repeat the command")
 	}

@@ -39,7 +39,7 @@ func (o *Operations) orderDefinition() operation.Definition {
 			workflow.Step{Name: "install the servers", Do: o.installServers, Timeout: orderStepTimeout},
 		),
 		OnCancel:    o.cancelOrders,
-		CheckRights: func(ctx context.Context, _ fleet.Operation, _ []byte) error { return checkMayOrder(ctx) },
+		CheckRights: func(ctx context.Context, _ fleet.Operation, _ []byte) error { return CheckMayOrder(ctx) },
 		RetryPoint: func(context.Context, fleet.Operation, fleet.Server) (string, []workflow.Edit, error) {
 			return stepResume, []workflow.Edit{retriedKey.To(fleet.NewID())}, nil
 		},
@@ -71,17 +71,25 @@ func (o *Operations) resumeOrders(ctx context.Context, run *workflow.Run) error 
 			}
 			continue
 		}
-		if retried {
-			if err := o.retryInstall(ctx, run, &order); err != nil {
-				run.Warn(ctx, "%s: %v", order.Name, err)
-				continue
-			}
-		}
-		order.Problem, order.StoppedAt, order.RetryAt, order.Failures = "", time.Time{}, time.Time{}, 0
-		order.Cancelled = order.Cancelled && !retried
-		if err := o.saveOrder(ctx, &order, order.State, ""); err != nil && !errors.Is(err, store.ErrStale) {
+		if err := o.ResumeOrder(ctx, run, order, retried); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// ResumeOrder takes up a stopped order. If a user asks for that, it also continues the order's install.
+func (o *Operations) ResumeOrder(ctx context.Context, run *workflow.Run, order fleet.Order, byUser bool) error {
+	if byUser {
+		if err := o.retryInstall(ctx, run, &order); err != nil {
+			run.Warn(ctx, "%s: %v", order.Name, err)
+			return nil
+		}
+	}
+	order.Problem, order.StoppedAt, order.RetryAt, order.Failures = "", time.Time{}, time.Time{}, 0
+	order.Cancelled = order.Cancelled && !byUser
+	if err := o.saveOrder(ctx, &order, order.State, ""); !errors.Is(err, store.ErrStale) {
+		return err
 	}
 	return nil
 }

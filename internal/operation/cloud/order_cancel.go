@@ -19,20 +19,25 @@ func (o *Operations) cancelOrders(ctx context.Context, run *workflow.Run) error 
 	orders, err := o.unfinishedOrders(ctx, run.Operation().ClusterID)
 	errs := []error{err, run.CancelChildren(ctx)}
 	for _, order := range orders {
-		to, event := order.State, "cancelled the order for "+order.Name
-		order.Cancelled, order.StoppedAt, order.RetryAt = true, o.Now(), time.Time{}
-		switch order.State {
-		case fleet.OrderWanted:
-			to, order.ClosedAt = fleet.OrderDropped, o.Now()
-		case fleet.OrderSent:
-			order.Problem, order.RetryAt = "it was cancelled; its server may exist", o.Now()
-		default:
-			order.Problem = errCancelled.Error()
-			errs = append(errs, o.cancelInstall(ctx, run, order))
-		}
-		errs = append(errs, o.saveOrder(ctx, &order, to, event))
+		errs = append(errs, o.CancelOrder(ctx, run, order))
 	}
 	return errors.Join(errs...)
+}
+
+// CancelOrder drops or stops one unfinished order.
+func (o *Operations) CancelOrder(ctx context.Context, run *workflow.Run, order fleet.Order) (err error) {
+	to := order.State
+	order.Cancelled, order.StoppedAt, order.RetryAt = true, o.Now(), time.Time{}
+	switch order.State {
+	case fleet.OrderWanted:
+		to, order.ClosedAt = fleet.OrderDropped, o.Now()
+	case fleet.OrderSent:
+		order.Problem, order.RetryAt = "it was cancelled; its server may exist", o.Now()
+	default:
+		order.Problem = errCancelled.Error()
+		err = o.cancelInstall(ctx, run, order)
+	}
+	return errors.Join(err, o.saveOrder(ctx, &order, to, "cancelled the order for "+order.Name))
 }
 
 // cancelInstall also covers an install that an earlier operation has started.
@@ -49,7 +54,7 @@ func (o *Operations) cancelInstall(ctx context.Context, run *workflow.Run, order
 
 // DropOrder gives up the open order with this ID or name. A server that it has made stays, as a leftover without an order.
 func (o *Operations) DropOrder(ctx context.Context, actor, ref string) (order fleet.Order, err error) {
-	if err := checkMayOrder(ctx); err != nil {
+	if err := CheckMayOrder(ctx); err != nil {
 		return order, err
 	}
 	all, err := o.Store.Orders(ctx, store.OrderFilter{Open: true})
@@ -71,10 +76,20 @@ func (o *Operations) DropOrder(ctx context.Context, actor, ref string) (order fl
 	if order.ProviderID != "" {
 		event += "; its server " + order.ProviderID + " stays at Hetzner"
 	}
+	planes, err := o.countControlPlanes(ctx, order.ClusterID, nil)
+	if err != nil {
+		return order, err
+	}
 	order.ClosedAt = o.Now()
 	err = o.Store.Edit(ctx, "cancel the order for "+order.Name, nil, func(e *store.Edit) error {
 		if err := writeOrder(ctx, e, order, fleet.OrderDropped, ""); err != nil {
 			return err
+		}
+		if givesUpGrowth := order.Role == fleet.ControlPlane && len(planes.assigned) == 1; givesUpGrowth {
+			stayAtOne := func(s *fleet.ClusterSpec) { s.ControlPlanes.Count = min(1, s.ControlPlanes.Count) }
+			if err := e.ChangeClusterSpec(ctx, order.ClusterID, stayAtOne); err != nil {
+				return err
+			}
 		}
 		return e.Audit(ctx, actor, "order.drop", "cluster", order.ClusterID, event)
 	})

@@ -27,9 +27,11 @@ func (o *Operations) replacedOrders(ctx context.Context, clusterID string, n cli
 	return slices.DeleteFunc(orders, func(order fleet.Order) bool { return !IsUnfilled(order) || ordered[order.Role] == 0 }), err
 }
 
-// replaceOrders drops the orders that a quote replaces. A new control plane also resumes the one that waits for it.
-func (o *Operations) replaceOrders(ctx context.Context, e *store.Edit, actor string, q quote) error {
-	for _, order := range q.replaced {
+// ReplaceOrders drops unfilled orders. A new control plane also resumes the orders that have stopped for lack of it.
+func (o *Operations) ReplaceOrders(
+	ctx context.Context, e *store.Edit, actor, clusterID string, replaced []fleet.Order, addsControlPlane bool,
+) error {
+	for _, order := range replaced {
 		err := WithdrawOrder(ctx, e, order, o.Now())
 		if errors.Is(err, store.ErrStale) {
 			return fleet.Errorf(fleet.Conflict, "the order for %s has just changed, so nothing was ordered", order.Name).
@@ -42,19 +44,26 @@ func (o *Operations) replaceOrders(ctx context.Context, e *store.Edit, actor str
 			return err
 		}
 	}
-	if q.NewCluster || !slices.ContainsFunc(q.batches, func(b Batch) bool { return b.Role == fleet.ControlPlane }) {
+	if !addsControlPlane {
 		return nil
 	}
 
-	orders, err := e.Orders(ctx, store.OrderFilter{ClusterID: q.clusterID, Open: true})
-	if i := slices.IndexFunc(orders, isSecondControlPlane); i >= 0 {
-		orders[i].Problem, orders[i].StoppedAt = "", time.Time{}
-		return e.UpdateOrder(ctx, orders[i].State, orders[i])
+	orders, err := e.Orders(ctx, store.OrderFilter{ClusterID: clusterID, Open: true})
+	for _, order := range orders {
+		isStoppedInPool := order.GroupID != "" && order.State == fleet.OrderWanted && !order.RetryAt.IsZero()
+		if !IsSecondControlPlane(order) && !isStoppedInPool {
+			continue
+		}
+		order.Problem, order.StoppedAt, order.RetryAt = "", time.Time{}, time.Time{}
+		if err := e.UpdateOrder(ctx, order.State, order); err != nil {
+			return err
+		}
 	}
 	return err
 }
 
-func isSecondControlPlane(order fleet.Order) bool {
+// IsSecondControlPlane reports whether the server of an order is not installed until there is a third control plane.
+func IsSecondControlPlane(order fleet.Order) bool {
 	return order.State == fleet.OrderCreated && order.Problem == errSecondControlPlane.Error()
 }
 
@@ -77,7 +86,7 @@ func (o *Operations) adviseOnUnfilled(ctx context.Context, run *workflow.Run, or
 	advice := fleet.Advicef("the missing servers are not ordered until you choose.\nTo try again: %s\nFor another type or location: %s\nTo cancel an order: %s",
 		operation.RetryCommand(run), createCommand(c, first.Role, len(sameRole), "TYPE", "LOCATION"),
 		fleet.Command("server orders", "", "--drop", first.Name))
-	if i := slices.IndexFunc(orders, isSecondControlPlane); i >= 0 {
+	if i := slices.IndexFunc(orders, IsSecondControlPlane); i >= 0 {
 		advice = fleet.Advicef("%s\nTo stay at one control plane: %s", advice, fleet.Command("server destroy", orders[i].Name))
 	}
 	if isNew := c.BootstrappedAt.IsZero() || c.BootstrappedAt.After(first.CreatedAt); isNew {

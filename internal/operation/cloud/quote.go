@@ -13,7 +13,9 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/clusterspec"
 	"github.com/talos-manager/talos-manager/internal/fleet/placement"
+	"github.com/talos-manager/talos-manager/internal/fleet/resourceplan"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
 )
@@ -24,87 +26,122 @@ const MaxServers = 100
 // creationTime is how long Hetzner typically takes to create a server.
 const creationTime = 15 * time.Second
 
-// A quote is a checked request, with today's prices.
-type quote struct {
+// A Quote is a checked request, with today's prices.
+type Quote struct {
 	client.Quote
+	Purchases []Purchase // a server of each role, for CheckPurchase
+
+	request   client.NewServers
 	accountID string
-	clusterID string // meaningless for a new cluster
+	cluster   fleet.Cluster // linked to the resources; a new one has a temporary ID
+	planes    controlPlanes // before the request
 	batches   []Batch
+	pool      fleet.WorkerGroup // that the workers join, before they do; without a name if there is none
 	replaced  []fleet.Order
 	setup     manage.Setup
 	resources []fleet.ResourceOrder
 	deleted   []fleet.ResourceOrder // which some of resources replace
+	facts     []string              // notes that are no warnings
 }
+
+// LinkedCluster returns the cluster as it awaits the quoted network and load balancer.
+func (q *Quote) LinkedCluster() fleet.Cluster { return q.cluster }
 
 // Quote returns what Create would order, and its monthly sum. It changes nothing.
 func (o *Operations) Quote(ctx context.Context, n client.NewServers) (client.Quote, error) {
 	q, err := o.quote(ctx, n)
-	return q.Quote, err
+	if err != nil {
+		return client.Quote{}, err
+	}
+	return q.Quote, nil
 }
 
-func (o *Operations) quote(ctx context.Context, n client.NewServers) (q quote, err error) {
+func (o *Operations) quote(ctx context.Context, n client.NewServers) (*Quote, error) {
 	if err := checkCounts(n); err != nil {
-		return q, err
+		return nil, err
 	}
 	c, err := o.clusterFor(ctx, n)
 	if err != nil {
-		return q, err
+		return nil, err
 	}
 	a, err := o.Account(ctx, n.Account)
 	if err != nil {
-		return q, err
+		return nil, err
 	}
-	p := Purchase{Cluster: c, AccountID: a.ID, WithControlPlane: n.ControlPlanes > 0}
-	if p.Driver, err = o.CloudDriver(ctx, a.ID); err != nil {
-		return q, err
+	q, err := o.QuoteFor(ctx, c, a, n)
+	if err != nil {
+		return nil, err
 	}
-	if p.Catalog, err = p.Driver.Catalog(ctx); err != nil {
-		return q, err
+	for _, p := range q.Purchases {
+		if err := o.CheckPurchase(ctx, p); err != nil {
+			return nil, err
+		}
 	}
+	return q, nil
+}
 
-	q = quote{Quote: client.Quote{Account: a.Name, Cluster: c.Name, NewCluster: n.NewCluster != nil}, accountID: a.ID, clusterID: c.ID}
-	if err := o.quoteResources(ctx, &q, &p, n); err != nil {
-		return quote{}, err
+// QuoteFor quotes servers for a cluster and an account that need not be stored. The caller checks its Purchases.
+func (o *Operations) QuoteFor(ctx context.Context, c fleet.Cluster, a fleet.Account, n client.NewServers) (*Quote, error) {
+	project, catalog, err := o.OpenProject(ctx, a)
+	if err != nil {
+		return nil, err
+	}
+	q := &Quote{request: n, accountID: a.ID, cluster: c}
+	q.Account, q.Cluster, q.NewCluster = a.Name, c.Name, n.NewCluster != nil
+	if err := o.quoteResources(ctx, q, project, catalog); err != nil {
+		return nil, err
 	}
 	if q.replaced, err = o.replacedOrders(ctx, c.ID, n); err != nil {
-		return quote{}, err
+		return nil, err
 	}
-	for _, order := range q.replaced {
-		q.Replaces = append(q.Replaces, DescribeOrder(order, c.Name))
+	if q.setup, err = o.Manager.PrepareSetup(ctx, q.cluster, n.NewCluster, a.ID); err != nil {
+		return nil, err
 	}
-	if q.setup, err = o.Manager.PrepareSetup(ctx, p.Cluster, n.NewCluster, a.ID); err != nil {
-		return quote{}, err
+	if q.planes, err = o.countControlPlanes(ctx, c.ID, nil); err != nil {
+		return nil, err
 	}
-	p.Records, q.TokenWarning, q.Notes = q.setup.Records, q.setup.TokenWarning, append(q.Notes, q.setup.Notes...)
-	planes, err := o.countControlPlanes(ctx, c.ID, nil)
-	if err != nil {
-		return quote{}, err
-	}
-	for _, b := range []Batch{
-		{
-			Count: n.ControlPlanes, Prefix: cmp.Or(n.Name, c.Name+"-control-plane"), peers: planes.assigned,
-			OrderSpec: fleet.OrderSpec{Role: fleet.ControlPlane, Type: cmp.Or(n.ControlPlaneType, n.Type)},
-		},
-		{Count: n.Workers, Prefix: cmp.Or(n.Name, c.Name+"-worker"), OrderSpec: fleet.OrderSpec{Role: fleet.Worker, Type: n.Type}},
-	} {
-		if b.Locations = n.Locations; b.Count == 0 {
-			continue
-		}
-		if err := o.addToQuote(ctx, &q, p, b); err != nil {
-			return quote{}, err
-		}
-	}
-	q.Monthly = client.Price(fleet.Price(q.Monthly).Rounded())
-	q.Limits = describeLimits(p.Catalog, q.Servers, q.resources)
-	install, err := o.installs.EstimateCloudInstall(ctx, c)
-	if err != nil {
-		return quote{}, err
-	}
-	q.Seconds = int(math.Ceil((o.Paced(creationTime) + install).Seconds()))
+	q.TokenWarning, q.Notes = q.setup.TokenWarning, append(q.Notes, q.setup.Notes...)
 
-	notes := controlPlaneNotes(p, planes, q.Servers[:n.ControlPlanes])
-	q.Notes = slices.Concat(q.Notes, notes, volumeNotes(n.NewCluster, q.Servers[n.ControlPlanes:]))
-	return q, nil
+	p := Purchase{
+		Cluster: q.cluster, AccountID: a.ID, Driver: project.Driver, Catalog: catalog,
+		WithControlPlane: n.ControlPlanes > 0, Records: q.setup.Records,
+	}
+	planes := Batch{
+		Count: n.ControlPlanes, Prefix: cmp.Or(n.Name, fleet.ControlPlanePrefix(c.Name)), peers: q.planes.assigned,
+		OrderSpec: fleet.OrderSpec{Role: fleet.ControlPlane, Type: cmp.Or(n.ControlPlaneType, n.Type), Locations: n.Locations},
+	}
+	workers, err := o.workerBatch(ctx, q, catalog)
+	if err != nil {
+		return nil, err
+	}
+	for _, b := range []Batch{planes, workers} {
+		if err := o.addToQuote(ctx, q, p, b); err != nil {
+			return nil, err
+		}
+	}
+
+	install, err := o.installs.EstimateCloudInstall(ctx, c)
+	q.Seconds = int(math.Ceil((o.Paced(creationTime) + install).Seconds()))
+	q.describe(catalog)
+	return q, err
+}
+
+// describe sets the plan, and the released fields that say the same.
+func (q *Quote) describe(catalog provider.Catalog) {
+	n := q.request
+	q.Monthly = client.Price(fleet.Price(q.Monthly).Rounded())
+	q.Limits = describeLimits(catalog, q.Servers, q.resources)
+	q.Replaces = lists.Map(q.replaced, func(order fleet.Order) client.Order { return DescribeOrder(order, q.Cluster) })
+	q.Notes = slices.Concat(q.Notes, controlPlaneNotes(q.cluster, catalog, q.planes, q.Servers[:n.ControlPlanes]),
+		volumeNotes(n.NewCluster, q.Servers[n.ControlPlanes:]))
+
+	plan := resourceplan.OfQuote(q.Quote)
+	plan.Notes = slices.Concat(q.facts, plan.Notes)
+	if c := n.NewCluster; c != nil {
+		runsPods := n.Workers > 0 || c.Setup != nil && c.Setup.ScheduleOnControlPlanes
+		plan.Warnings = slices.Concat(plan.Warnings, clusterspec.Warnings(n.ControlPlanes, runsPods))
+	}
+	q.Plan, q.Notes = &plan, slices.Concat(q.facts, q.Notes)
 }
 
 func checkCounts(n client.NewServers) error {
@@ -146,7 +183,10 @@ func (o *Operations) clusterFor(ctx context.Context, n client.NewServers) (fleet
 	return fleet.Cluster{}, fleet.Errorf(fleet.Invalid, "there are %d clusters", len(all)).WithHint("specify one: --cluster %s", all[0].Name).WithSuggestedField("cluster")
 }
 
-func (o *Operations) addToQuote(ctx context.Context, q *quote, p Purchase, b Batch) error {
+func (o *Operations) addToQuote(ctx context.Context, q *Quote, p Purchase, b Batch) error {
+	if b.Count == 0 {
+		return nil
+	}
 	offers, err := p.Catalog.FindOffers(b.Type, b.Locations)
 	if err != nil {
 		return err
@@ -161,24 +201,22 @@ func (o *Operations) addToQuote(ctx context.Context, q *quote, p Purchase, b Bat
 	}
 	b.prices = map[string]fleet.Price{}
 	for _, offer := range offers {
-		b.prices[offer.Location] = offer.Monthly
+		b.prices[offer.Location] = cmp.Or(b.Agreed, offer.Monthly)
 	}
-	orders, err := b.plan(highest, nil)
+	orders, err := b.plan(highest, b.members)
 	if err != nil {
 		return err
 	}
 	p.OrderSpec, p.Name = b.OrderSpec, orders[0].Name
-	if err := o.CheckPurchase(ctx, p); err != nil {
-		return err
-	}
+	q.Purchases = append(q.Purchases, p)
 
 	var soldOut []string
 	for _, order := range orders {
 		offer := offers[slices.Index(b.Locations, order.Locations[0])]
 		q.Servers = append(q.Servers, client.QuotedServer{
-			Name: order.Name, Role: string(b.Role), Type: b.Type, Location: offer.Location, Monthly: client.Price(offer.Monthly.Rounded()), SoldOut: offer.SoldOut,
+			Name: order.Name, Role: string(b.Role), Type: b.Type, Location: offer.Location, Monthly: client.Price(order.Agreed.Rounded()), SoldOut: offer.SoldOut,
 		})
-		q.Monthly = client.Price(fleet.Price(q.Monthly).Add(offer.Monthly))
+		q.Monthly = client.Price(fleet.Price(q.Monthly).Add(order.Agreed))
 		if offer.SoldOut && !slices.Contains(soldOut, offer.Location) {
 			soldOut = append(soldOut, offer.Location)
 		}
@@ -192,8 +230,9 @@ func (o *Operations) addToQuote(ctx context.Context, q *quote, p Purchase, b Bat
 }
 
 // controlPlaneNotes warns if the added control planes give less availability than users expect.
-func controlPlaneNotes(p Purchase, planes controlPlanes, added []client.QuotedServer) (notes []string) {
-	c := p.Cluster
+func controlPlaneNotes(
+	c fleet.Cluster, catalog provider.Catalog, planes controlPlanes, added []client.QuotedServer,
+) (notes []string) {
 	if len(added) == 0 {
 		return nil
 	}
@@ -204,15 +243,14 @@ func controlPlaneNotes(p Purchase, planes controlPlanes, added []client.QuotedSe
 	if total >= 3 && c.HasSingleEndpoint(planes.assigned) {
 		notes = append(notes, fleet.SingleEndpointWarning(c.Name))
 	}
-	return append(notes, locationNotes(p.Catalog, planes.assigned, added)...)
+	existing := lists.Map(planes.assigned, func(s fleet.Server) string { return s.Location })
+	planned := lists.Map(added, func(s client.QuotedServer) string { return s.Location })
+	return append(notes, LocationWarnings(catalog, existing, planned)...)
 }
 
-// locationNotes warns if the control planes would be too close together, or too far apart.
-func locationNotes(catalog provider.Catalog, existing []fleet.Server, added []client.QuotedServer) (notes []string) {
-	all := lists.Map(existing, func(s fleet.Server) string { return s.Location })
-	for _, s := range added {
-		all = append(all, s.Location)
-	}
+// LocationWarnings warns if the control planes would be too close together, or too far apart.
+func LocationWarnings(catalog provider.Catalog, existing, added []string) (notes []string) {
+	all := slices.Concat(existing, added)
 	counts, zones := map[string]int{}, map[string]bool{}
 	for _, location := range all {
 		counts[location]++
@@ -221,11 +259,11 @@ func locationNotes(catalog provider.Catalog, existing []fleet.Server, added []cl
 		}
 	}
 
-	holdsQuorum := func(s client.QuotedServer) bool { return 2*counts[s.Location] >= len(all) }
+	holdsQuorum := func(location string) bool { return 2*counts[location] >= len(all) }
 	if i := slices.IndexFunc(added, holdsQuorum); i >= 0 && len(all) >= placement.ControlPlanes {
 		notes = append(notes, fmt.Sprintf("%d of %d control planes will be in one data center, %s. "+
 			"An outage there takes the cluster down. To avoid that, use three locations of one network zone.",
-			counts[added[i].Location], len(all), added[i].Location))
+			counts[added[i]], len(all), added[i]))
 	}
 	if len(zones) > 1 {
 		notes = append(notes, fmt.Sprintf("The control planes will span network zones (%s). "+

@@ -16,10 +16,10 @@ import (
 const networkNote = "The private network holds up to 100 servers, from this project and network zone only. " +
 	"Dedicated servers can join through a vSwitch (eu-central only); servers of other providers cannot."
 
-// quoteResources adds the network and the load balancer to q, and links p.Cluster to them. That includes a resource
+// quoteResources adds the network and the load balancer to q, and links its cluster to them. That includes a resource
 // that an earlier request has ordered in vain, because it is created before the next server.
-func (o *Operations) quoteResources(ctx context.Context, q *quote, p *Purchase, n client.NewServers) error {
-	c := &p.Cluster
+func (o *Operations) quoteResources(ctx context.Context, q *Quote, project *cloudproject.Project, catalog provider.Catalog) error {
+	c, n := &q.cluster, q.request
 	deleted, err := o.findDeletedResources(ctx, *c)
 	if err != nil {
 		return err
@@ -33,11 +33,7 @@ func (o *Operations) quoteResources(ctx context.Context, q *quote, p *Purchase, 
 	if len(kinds) == 0 {
 		return o.noteDeletedNetwork(ctx, q, *c)
 	}
-	offers, err := p.Catalog.FindOffers(cmp.Or(n.ControlPlaneType, n.Type), n.Locations)
-	if err != nil {
-		return err
-	}
-	project, err := cloudproject.Open(ctx, o.Store, o.Drivers, p.AccountID)
+	offers, err := catalog.FindOffers(cmp.Or(n.ControlPlaneType, n.Type), n.Locations)
 	if err != nil {
 		return err
 	}
@@ -47,7 +43,7 @@ func (o *Operations) quoteResources(ctx context.Context, q *quote, p *Purchase, 
 	}
 
 	for _, kind := range kinds {
-		order, err := project.PlanResource(ctx, p.Catalog, *c, kind, offers[0].Location)
+		order, err := project.PlanResource(ctx, catalog, *c, kind, offers[0].Location)
 		if err != nil {
 			return err
 		}
@@ -64,7 +60,7 @@ func (o *Operations) quoteResources(ctx context.Context, q *quote, p *Purchase, 
 }
 
 // noteDeletedNetwork warns if the kept record of a private cluster is about to become a public one.
-func (o *Operations) noteDeletedNetwork(ctx context.Context, q *quote, c fleet.Cluster) error {
+func (o *Operations) noteDeletedNetwork(ctx context.Context, q *Quote, c fleet.Cluster) error {
 	if q.NewCluster || c.CloudNetwork != "" {
 		return nil
 	}
@@ -104,20 +100,30 @@ func (o *Operations) resourcesToCreate(
 	return kinds, err
 }
 
-func (q *quote) addResource(order fleet.ResourceOrder) {
-	details, note := fleet.NewNetworkRange+" in "+order.Zone, networkNote
-	if order.Kind == fleet.BalancerOrder {
-		details, note = provider.BalancerType+" in "+order.Location, fleet.BalancerNote
+// ResourceRow returns the row for a new network or load balancer.
+func ResourceRow(order fleet.ResourceOrder) client.ResourceChange {
+	row := client.ResourceChange{
+		Kind: order.Kind, Name: order.Name, Action: client.ActionCreate,
+		After: fleet.NewNetworkRange + " in " + order.Zone, Monthly: client.Price(order.Agreed.Rounded()),
 	}
-	q.resources, q.Notes = append(q.resources, order), append(q.Notes, note)
-	q.Resources = append(q.Resources, client.QuotedResource{
-		Kind: order.Kind, Name: order.Name, Details: details, Monthly: client.Price(order.Agreed.Rounded()),
-	})
+	if order.Kind == fleet.BalancerOrder {
+		row.After = provider.BalancerType + " in " + order.Location
+	}
+	return row
+}
+
+func (q *Quote) addResource(order fleet.ResourceOrder) {
+	row, note := ResourceRow(order), networkNote
+	if order.Kind == fleet.BalancerOrder {
+		note = fleet.BalancerNote
+	}
+	q.resources, q.facts = append(q.resources, order), append(q.facts, note)
+	q.Resources = append(q.Resources, client.QuotedResource{Kind: row.Kind, Name: row.Name, Details: row.After, Monthly: row.Monthly})
 	q.Monthly = client.Price(fleet.Price(q.Monthly).Add(order.Agreed))
 }
 
 // orderResources stores the resources of a quote, and makes the cluster await them.
-func orderResources(ctx context.Context, e *store.Edit, q quote, clusterID string) error {
+func orderResources(ctx context.Context, e *store.Edit, q *Quote, clusterID string) error {
 	for _, order := range q.resources {
 		order.ClusterID = clusterID
 		exists := false // an earlier request may have created it since the quote

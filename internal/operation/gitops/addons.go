@@ -61,7 +61,7 @@ func (a *applier) stageAddons(ctx context.Context, doc fleetfile.Cluster) (id st
 	if manage.CheckMayChangeAddon(ctx, c.ID, true) != nil {
 		a.warn("addons", fleet.Errorf(fleet.Invalid,
 			"the add-ons of %s were not rendered: that needs a global administrator who may read secrets", c.Name))
-		return c.ID, nil
+		return c.ID, a.checkChartsExist(ctx, s)
 	}
 	return c.ID, fleetfile.AtField("addons", a.prepareAddons(ctx, s))
 }
@@ -151,9 +151,25 @@ func (a *applier) requestAddonChange(s *stagedAddons, name string, change client
 	return nil
 }
 
+// checkChartsExist finds a wrong version for a caller who may not render. It contacts no repository that only the files name.
+func (a *applier) checkChartsExist(ctx context.Context, s *stagedAddons) error {
+	for _, r := range s.requests {
+		old, wanted := a.before.addons[s.cluster.ID][r.Name], a.after.addons[s.cluster.ID][r.Name]
+		builtin, _ := addon.Lookup(r.Name)
+		isKnown := wanted.Repository == old.Repository || wanted.Repository == builtin.Source.Repository
+		if !isKnown || !manage.IsWanted(wanted) || wanted.AddonSource == old.AddonSource {
+			continue
+		}
+		if _, err := a.m.Charts.Fetch(ctx, client.AddonSource(wanted.AddonSource)); err != nil {
+			return fleetfile.AtField(addonPath(r.Name), err)
+		}
+	}
+	return nil
+}
+
 func (a *applier) prepareAddons(ctx context.Context, s *stagedAddons) error {
 	c := s.cluster
-	target := manage.AddonTarget{Cluster: c, Accounts: values(a.after.accounts), Servers: values(a.after.servers)}
+	target := manage.AddonTarget{Cluster: c, AccountID: a.after.specs[c.ID].AccountID, Accounts: values(a.after.accounts), Servers: values(a.after.servers)}
 	edit, err := a.m.PrepareAddons(ctx, target, s.requests...)
 	if err != nil {
 		return err

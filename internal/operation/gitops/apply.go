@@ -107,10 +107,14 @@ type applier struct {
 
 	needsSecrets bool // it sets the secrets or add-ons of a cluster, or the key with which its backups can be read
 
-	importedClusters []string // names of the new clusters that come with their secrets
-	poolPlans        []*nodepool.Plan
-	addonEdits       []*manage.AddonEdit // in the order of plan.Addons
-	monthly          fleet.Price         // of the node pools whose cost needs confirmation
+	importedClusters  []string // names of the new clusters that come with their secrets
+	poolPlans         []*nodepool.Plan
+	creations         []creation // of Cloud clusters
+	controlPlanePlans []controlPlanePlan
+	implied           map[string][]string           // by cluster ID; see impliedParts
+	pending           map[string]client.FieldChange // by cluster name: work that changes no document
+	addonEdits        []*manage.AddonEdit           // in the order of plan.Addons
+	monthly           fleet.Price                   // of the node pools and control planes whose cost needs confirmation
 
 	writes []fileWrite
 	tests  []fileTest
@@ -133,7 +137,10 @@ type fileTest struct {
 }
 
 func (f *Files) newApplier(actor string) *applier {
-	return &applier{Files: f, actor: actor, secrets: map[string]string{}, sources: map[string]fleetfile.Source{}, changed: map[string]bool{}}
+	return &applier{
+		Files: f, actor: actor, secrets: map[string]string{}, sources: map[string]fleetfile.Source{}, changed: map[string]bool{},
+		implied: map[string][]string{}, pending: map[string]client.FieldChange{},
+	}
 }
 
 // stageFiles reads the files and plans their apply.
@@ -170,7 +177,12 @@ func (a *applier) stageDocuments(ctx context.Context, docs fleetfile.Fleet) (err
 	if a.refuseRenamedClusters(docs.Servers) { // every server would be refused, too
 		return ctx.Err()
 	}
-	a.stageServers(ctx, a.withoutReplacedMembers(docs.Servers, docs.WorkerGroups))
+	a.stageServers(ctx, a.withoutDeletedServers(docs.Servers, docs.WorkerGroups))
+	if len(a.refusals) == 0 {
+		stageEach(ctx, a, docs.Clusters, func(ctx context.Context, doc fleetfile.Cluster) (string, error) {
+			return a.stageCloud(ctx, doc, hasWorkers(docs, doc.Name))
+		})
+	}
 	stageEach(ctx, a, docs.WorkerGroups, a.stageGroup)
 	a.stageRules(ctx, docs.Rules)
 	stageEach(ctx, a, docs.Notifiers, a.stageNotifier)
@@ -187,6 +199,7 @@ func (a *applier) stageDocuments(ctx context.Context, docs fleetfile.Fleet) (err
 	if len(a.refusals) == 0 {
 		a.checkImages(ctx)
 		a.checkNewClusters(ctx, docs.Clusters)
+		a.checkCopies(docs.Clusters)
 		if err := a.planMachineConfigs(ctx); err != nil {
 			return err
 		}
@@ -285,35 +298,6 @@ func (a *applier) runTests(ctx context.Context) {
 			a.refuse(t.at, err)
 		}
 	}
-}
-
-// save writes everything in one transaction, unless there is nothing to write.
-func (a *applier) save(ctx context.Context) error {
-	remove, add := a.diffParts()
-	if len(a.writes)+len(a.plan.Changes)+len(remove)+len(add) == 0 {
-		return nil
-	}
-	if err := a.checkNoNewInstall(ctx); err != nil {
-		return err
-	}
-	err := a.m.Store.Edit(ctx, "apply files", &a.before.Version, func(e *store.Edit) error {
-		if err := a.write(ctx, e); err != nil {
-			return err
-		}
-		return e.UpdateFileParts(ctx, remove, add)
-	})
-	if err == nil {
-		a.m.RecordImageDrift(ctx, store.ServerFilter{})
-		a.probeNewClusters(ctx)
-		a.startAddons(ctx)
-		for _, p := range a.poolPlans {
-			a.pools.Start(p)
-		}
-	}
-	if now, e := a.m.Store.Version(ctx); e == nil && now != a.before.Version && fleet.KindOf(err) == fleet.Conflict {
-		return store.ErrStale // a concurrent apply was faster with the same record
-	}
-	return err
 }
 
 // write performs the writes. If the store refuses one, the error is fleetfile.Problems.

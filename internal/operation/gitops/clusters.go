@@ -71,8 +71,11 @@ func (a *applier) stageCluster(ctx context.Context, doc fleetfile.Cluster) (id s
 			return "", fleetfile.AtField("vSwitch", err)
 		}
 	}
+	if doc, err = a.withDefaults(ctx, c, doc); err != nil {
+		return "", err
+	}
 	c.PrivateNetwork, c.PrivateMTU = doc.PrivateNetwork, doc.PrivateMTU
-	links := manage.Linker{Manager: a.m, Accounts: values(a.after.accounts), Clusters: values(a.after.Clusters)}
+	links := a.linker()
 	if err := links.Link(ctx, &c, &doc.LoadBalancer, nil); err != nil {
 		return "", fleetfile.AtField("loadBalancer", err)
 	}
@@ -107,7 +110,50 @@ func (a *applier) stageCluster(ctx context.Context, doc fleetfile.Cluster) (id s
 	return c.ID, a.stageClusterParts(ctx, c, doc)
 }
 
+func (a *applier) linker() manage.Linker {
+	return manage.Linker{Manager: a.m, Accounts: values(a.after.accounts), Clusters: values(a.after.Clusters), IsPlan: true}
+}
+
+// withDefaults fills in what the document of a Cloud cluster may omit. An empty value still unlinks.
+func (a *applier) withDefaults(ctx context.Context, c fleet.Cluster, doc fleetfile.Cluster) (fleetfile.Cluster, error) {
+	keep := func(path string, value *string, stored string) {
+		if !doc.Source.Has(path) {
+			*value = cmp.Or(*value, stored)
+		}
+	}
+	if doc.Cloud == nil && !a.before.specs[c.ID].Exists() {
+		if doc.Endpoint == "" {
+			return doc, fleet.Errorf(fleet.Invalid, "endpoint is missing in Cluster %s", c.Name).
+				WithHint("add endpoint: https://HOST:6443, or the field cloud to have its servers ordered")
+		}
+		if c.Endpoint == "" || c.Endpoint != c.Cloud.Balancer.Endpoint {
+			return doc, nil
+		}
+		ordered, err := a.m.Store.ResourceOrders(ctx, c.ID)
+		if slices.ContainsFunc(ordered, func(o fleet.ResourceOrder) bool {
+			return o.Kind == fleet.BalancerOrder && o.ProviderID == c.Cloud.Balancer.ID
+		}) {
+			keep("loadBalancer", &doc.LoadBalancer, c.LoadBalancer) // nothing else would keep the endpoint's targets
+		}
+		return doc, err
+	}
+
+	doc.Endpoint = cmp.Or(doc.Endpoint, c.Endpoint, fleet.PendingEndpoint)
+	keep("loadBalancer", &doc.LoadBalancer, c.LoadBalancer)
+	keep("cloudNetwork", &doc.CloudNetwork, c.CloudNetwork)
+	keep("privateNetwork", &doc.PrivateNetwork, c.PrivateNetwork)
+
+	_, exists := a.before.Clusters[c.ID]
+	usesCilium := !exists && setupOf(doc, true).CNI == fleet.Cilium || a.before.firewalls[c.ID].CNI == fleet.Cilium
+	if doc.Cloud != nil && doc.Firewall != nil && doc.Firewall.On && doc.Firewall.CNI == "" && usesCilium {
+		doc.Firewall = new(*doc.Firewall)
+		doc.Firewall.CNI = fleet.Cilium
+	}
+	return doc, nil
+}
+
 func (a *applier) stageClusterParts(ctx context.Context, c fleet.Cluster, doc fleetfile.Cluster) error {
+	a.implied[c.ID] = a.impliedParts(c, doc)
 	if err := a.stageLayer(ctx, c.Name, fileLayer{fleet.ScopeCluster, c.ID, ""}, doc.Layer); err != nil {
 		return err
 	}
@@ -141,7 +187,7 @@ func (a *applier) createCluster(ctx context.Context, c fleet.Cluster, doc fleetf
 	if doc.Secrets != (fleetfile.Value{}) {
 		a.importedClusters = append(a.importedClusters, c.Name)
 	}
-	if c.Secrets, err = a.newClusterSecrets(c, doc.Secrets); err != nil {
+	if c.Secrets, err = a.newClusterSecrets(c, doc); err != nil {
 		return fleetfile.AtField("secrets", err)
 	}
 
@@ -150,7 +196,7 @@ func (a *applier) createCluster(ctx context.Context, c fleet.Cluster, doc fleetf
 		_, err := e.CreateCluster(ctx, a.after.Clusters[c.ID])
 		return err
 	})
-	a.addEvent("cluster.create", "cluster", c.ID, "created "+c.Name+" at "+c.Endpoint)
+	a.addEvent("cluster.create", "cluster", c.ID, strings.TrimSuffix("created "+c.Name+" at "+c.Endpoint, " at "+fleet.PendingEndpoint))
 	return nil
 }
 
@@ -171,17 +217,18 @@ func checkClusterFields(c fleet.Cluster) error {
 	return manage.CheckCluster(c)
 }
 
-func (a *applier) newClusterSecrets(c fleet.Cluster, v fleetfile.Value) ([]byte, error) {
+func (a *applier) newClusterSecrets(c fleet.Cluster, doc fleetfile.Cluster) ([]byte, error) {
+	v := doc.Secrets
 	if v == (fleetfile.Value{}) {
 		return a.m.GenerateSecrets(c.TalosVersion)
 	}
 	text, defined := a.secrets[v.Secret]
 	if v.Secret != "" && !defined {
 		return nil, fleet.Errorf(fleet.Refused, "the secrets of cluster %s are not in the files, and new ones would lock its nodes out", c.Name).
-			WithHint("add the file with the secret %s; export and import write it with --seal. If none of its nodes is running, remove this line", v.Secret)
+			WithHint("add the file with the secret %s; export and import write it with --seal. For a new, independent cluster, remove this line", v.Secret)
 	}
 	bundle := []byte(cmp.Or(text, v.Text))
-	if a.imported == nil {
+	if a.imported == nil && doc.Cloud == nil { // stageCloud finds out
 		a.warn("secrets", fleet.Errorf(fleet.Invalid, "cluster %s has existing secrets, so its nodes may already be running", c.Name).
 			WithHint("if so, adopt them after the apply: %s", fleet.Command("cluster adopt", c.Name)))
 	}

@@ -25,9 +25,9 @@ func (f *Files) Export(ctx context.Context, actor string, r client.ExportRequest
 		return out, err
 	}
 	x := f.newExporter(st, st)
-	x.sealed = len(r.Recipients) > 0
+	x.sealed, x.intentOnly = len(r.Recipients) > 0, true
 	out.Fleet = string(fleetfile.Write(x.documents(x.isExported)))
-	if out.Notes, err = f.exportNotes(ctx, st); err != nil || !x.sealed {
+	if out.Notes, err = f.exportNotes(ctx, x); err != nil || !x.sealed {
 		return out, err
 	}
 
@@ -46,7 +46,8 @@ func (f *Files) Export(ctx context.Context, actor string, r client.ExportRequest
 }
 
 // exportNotes names what the fleet has and files cannot hold.
-func (f *Files) exportNotes(ctx context.Context, st *fleetState) (notes []string, err error) {
+func (f *Files) exportNotes(ctx context.Context, x *exporter) (notes []string, err error) {
+	st, notes := x.fleetState, x.orderedServerNotes()
 	uses, err := f.m.Store.ExtensionUses(ctx)
 	if err != nil {
 		return nil, err

@@ -43,7 +43,8 @@ func (d documentID) secretName(path string) string {
 // exporter turns records into documents without defaults and without secrets.
 type exporter struct {
 	*fleetState
-	sealed bool // the secrets will be exported, too
+	sealed     bool // the secrets will be exported, too
+	intentOnly bool // see withIntentOnly
 
 	latest                    *fleetState // gives the names, so that a plan does not take a new name for a new record
 	serverNames, vSwitchNames nameIndex
@@ -85,7 +86,7 @@ func (f *Files) newExporter(st, latest *fleetState) *exporter {
 // isExported reports whether a record needs a document. A listed server without settings comes from its account, and a manual
 // account from its servers. A server that a group has ordered comes and goes with that.
 func (x *exporter) isExported(id string) bool {
-	if x.orderedByGroup[id] != "" && x.Layer(fleet.ScopeServer, id).Empty() {
+	if x.orderedByGroup[id] != "" && x.Layer(fleet.ScopeServer, id).Empty() || x.isOrderedBySpec(id) {
 		return false
 	}
 	if s, ok := x.servers[id]; ok {
@@ -221,7 +222,7 @@ func (x *exporter) cluster(c fleet.Cluster) fleetfile.Cluster {
 			Every: fleet.DurationText(p.Interval), Keep: p.Keep, KeepFor: fleet.DurationText(p.KeepFor),
 		}
 	}
-	return doc
+	return x.withSpec(doc, c)
 }
 
 func (x *exporter) policy(p fleet.Policy) *client.Policy {

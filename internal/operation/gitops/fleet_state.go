@@ -25,6 +25,12 @@ type fleetState struct {
 	backups   map[string]fleet.BackupPlan
 	firewalls map[string]fleet.FirewallSettings
 
+	// These are by the cluster's ID, too. specs lacks the resources that a user has unlinked.
+	specs, storedSpecs map[string]fleet.ClusterSpec
+
+	ordered      map[string]fleet.Order // by server ID, also if the server was deleted
+	orderedNames map[string]bool
+
 	addons map[string]map[string]fleet.Addon // by the cluster's ID, then by name; including removed and detached ones
 
 	orderedByGroup map[string]string // IDs of pools, by server ID
@@ -77,7 +83,12 @@ func (f *Files) loadState(ctx context.Context) (st *fleetState, err error) {
 func (f *Files) loadClusterSettings(ctx context.Context, st *fleetState) (err error) {
 	st.policies, st.gates, st.backups = map[string]fleet.Policy{}, map[string][]fleet.Gate{}, map[string]fleet.BackupPlan{}
 	st.addons = map[string]map[string]fleet.Addon{}
+	st.specs, st.storedSpecs = map[string]fleet.ClusterSpec{}, map[string]fleet.ClusterSpec{}
+	st.ordered, st.orderedNames = map[string]fleet.Order{}, map[string]bool{}
 	for id := range st.Clusters {
+		if err := f.loadSpec(ctx, st, id); err != nil {
+			return err
+		}
 		addons, err := f.m.Store.AllAddons(ctx, id)
 		if err != nil {
 			return err
@@ -102,6 +113,21 @@ func (f *Files) loadClusterSettings(ctx context.Context, st *fleetState) (err er
 	return err
 }
 
+func (f *Files) loadSpec(ctx context.Context, st *fleetState, clusterID string) error {
+	spec, err := f.m.Store.ClusterSpec(ctx, clusterID)
+	if err != nil {
+		return err
+	}
+	if spec.Exists() {
+		st.specs[clusterID], st.storedSpecs[clusterID] = spec.Of(st.Clusters[clusterID]), spec
+	}
+	orders, err := f.m.Store.Orders(ctx, store.OrderFilter{ClusterID: clusterID})
+	for _, o := range orders {
+		st.ordered[o.ServerID], st.orderedNames[o.Name] = o, true
+	}
+	return err
+}
+
 // findIn returns the record of a map that matches.
 func findIn[T any](all map[string]T, match func(T) bool) (none T, found bool) {
 	for _, v := range all {
@@ -118,7 +144,7 @@ func (st *fleetState) clone() *fleetState {
 		Records: st.Clone(), accounts: maps.Clone(st.accounts), servers: maps.Clone(st.servers), notifiers: maps.Clone(st.notifiers),
 		rules: slices.Clone(st.rules), policies: maps.Clone(st.policies), gates: maps.Clone(st.gates), backups: maps.Clone(st.backups),
 		firewalls: maps.Clone(st.firewalls), groups: maps.Clone(st.groups), orderedByGroup: st.orderedByGroup, parts: maps.Clone(st.parts),
-		addons: maps.Clone(st.addons),
+		addons: maps.Clone(st.addons), specs: maps.Clone(st.specs), ordered: st.ordered, orderedNames: st.orderedNames,
 	}
 }
 

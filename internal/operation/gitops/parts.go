@@ -37,6 +37,9 @@ func (a *applier) claimPart(id, path string, secret bool) {
 
 // keepsPart reports whether a part that the current document lacks stays, because no file ever had it. The plan then lists it.
 func (a *applier) keepsPart(id, name, path string) bool {
+	if slices.Contains(a.implied[id], path) {
+		return true
+	}
 	if _, had := a.before.parts[id][path]; had {
 		return false
 	}
@@ -174,7 +177,8 @@ func (a *applier) checkUnused(ctx context.Context, doc documentID, id string) er
 			return err
 		}
 		if reason != "" {
-			return fleet.Errorf(fleet.Refused, "%s, and its secrets are required to access its nodes", reason).WithHint("%s", keepHint)
+			return fleet.Errorf(fleet.Refused, "%s, and its secrets are required to access its nodes", reason).
+				WithHint("%s. To delete it with its servers: %s", keepHint, fleet.Command("down", doc.name))
 		}
 	}
 	if doc.kind == kindServer { // nothing refers to a server, and there may be thousands
@@ -194,6 +198,11 @@ func (a *applier) checkUnused(ctx context.Context, doc documentID, id string) er
 		_, wasInFiles := a.before.parts[c.ID][""]
 		waits := a.after.policies[c.ID].CanaryCluster == id && (inFiles || !wasInFiles) // not if both are pruned
 		if c.ConfigID == id || c.SchematicID == id || a.after.VSwitches[c.VSwitchID].AccountID == id || waits {
+			users = append(users, "cluster "+c.Name)
+		}
+	}
+	for clusterID, spec := range a.after.specs {
+		if c, stays := a.after.Clusters[clusterID]; stays && spec.AccountID == id {
 			users = append(users, "cluster "+c.Name)
 		}
 	}

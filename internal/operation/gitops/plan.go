@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/lists"
@@ -114,6 +115,14 @@ func (a *applier) planRecords() {
 		}
 	}
 
+	for _, name := range slices.Sorted(maps.Keys(a.pending)) {
+		i, isListed := index[documentID{kindCluster, name}]
+		changesSpec := isListed && slices.ContainsFunc(changes[i].Fields, func(f client.FieldChange) bool { return strings.HasPrefix(f.Path, "cloud.") })
+		if !changesSpec {
+			addField(documentID{kindCluster, name}, a.pending[name])
+		}
+	}
+
 	slices.SortFunc(changes, func(a, b client.RecordChange) int {
 		return documentID{a.Kind, a.Name}.compare(documentID{b.Kind, b.Name})
 	})
@@ -129,19 +138,20 @@ func (a *applier) planRecords() {
 	a.plan.Changes, a.plan.Fingerprint = changes, a.fingerprint(changes)
 }
 
-// fingerprint identifies what a person saw in the plan. It leaves out the diffs of machine configs, which the version of the records
-// stands for: their secrets are masked with a key of this process.
+// fingerprint identifies what a user saw in the plan. It leaves out the diffs of machine configs, whose secrets are masked
+// with a key of this process. The revisions of their layers stand for them.
 func (a *applier) fingerprint(changes []client.RecordChange) string {
-	var nodes []string
+	nodes := map[string][]string{}
 	for _, g := range a.plan.MachineConfigs.Groups {
-		for _, s := range g.Servers {
-			if s.IsNode {
-				nodes = append(nodes, s.ID)
+		for _, planned := range g.Servers {
+			if s := a.before.servers[planned.ID]; planned.IsNode {
+				nodes[s.ID] = a.before.revisionsOf(s)
 			}
 		}
 	}
+	rows := lists.Map(a.plan.Plans, func(p client.ResourcePlan) []client.ResourceChange { return p.Rows })
 	sum := sha256.New()
-	_ = json.NewEncoder(sum).Encode([]any{a.before.Version.Records, changes, nodes}) // plain data always encodes
+	_ = json.NewEncoder(sum).Encode([]any{changes, nodes, rows}) // plain data always encodes
 	for _, edit := range a.addonEdits {
 		fmt.Fprint(sum, edit.Fingerprint())
 	}
@@ -169,4 +179,16 @@ func toFileProblems(problems fleetfile.Problems) (out []client.FileProblem) {
 		out = append(out, p.FileProblem())
 	}
 	return out
+}
+
+// revisionsOf identifies the records from which the machine config of a node is rendered.
+func (st *fleetState) revisionsOf(s fleet.Server) []string {
+	c := st.Clusters[s.Assignment.ClusterID]
+	return []string{
+		c.Endpoint, c.TalosVersion, c.KubernetesVersion, c.ConfigForm, cmp.Or(s.Assignment.SchematicID, c.SchematicID),
+		st.Layer(fleet.ScopeConfig, cmp.Or(s.Assignment.ConfigID, c.ConfigID)).Revision,
+		st.Layer(fleet.ScopeCluster, c.ID).Revision,
+		st.Layer(fleet.ScopeRole, fleet.RoleOwnerID(c.ID, s.Assignment.Role)).Revision,
+		st.Layer(fleet.ScopeServer, s.ID).Revision,
+	}
 }

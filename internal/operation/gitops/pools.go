@@ -11,6 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/fleetfile"
+	"github.com/talos-manager/talos-manager/internal/operation/cloud"
 	"github.com/talos-manager/talos-manager/internal/operation/nodepool"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
@@ -20,7 +21,10 @@ func (x *exporter) group(g fleet.WorkerGroup) fleetfile.WorkerGroup {
 	doc := fleetfile.WorkerGroup{Header: header, Account: x.accounts[g.AccountID].Name, Type: g.Type, Locations: g.Locations, Count: g.Count}
 	doc.Config, doc.Schematic = x.configName(g.ConfigID), x.Schematics[g.SchematicID].Name
 	doc.Labels, doc.Taints = g.Labels, g.TaintStrings()
-	if g.ReplaceAfter != nodepool.DefaultRepairAfter {
+	if x.intentOnly && x.specs[g.ClusterID].Exists() {
+		doc.Kind = fleetfile.NodePool
+	}
+	if g.ReplaceAfter != fleet.DefaultRepairAfter {
 		doc.ReplaceAfter = nodepool.FormatRepairAfter(g.ReplaceAfter)
 	}
 	return doc
@@ -53,12 +57,9 @@ func (a *applier) stageGroup(ctx context.Context, doc fleetfile.WorkerGroup) (id
 	if err != nil {
 		return "", err
 	}
-	accountID, err := findID("account", doc.Account, a.after.accounts, func(a fleet.Account) string { return a.Name })
-	if err != nil {
-		return "", fleetfile.AtField("account", err)
-	}
 	old, exists := findIn(a.before.groups, func(g fleet.WorkerGroup) bool { return g.ClusterID == clusterID && g.Name == name })
-	if err := nodepool.CheckSameAccount(old, a.after.accounts[accountID]); err != nil {
+	account, err := a.cloudAccount(doc.Account, cmp.Or(old.AccountID, a.after.specs[clusterID].AccountID))
+	if err := cmp.Or(err, nodepool.CheckSameAccount(old, account)); err != nil {
 		return "", fleetfile.AtField("account", err)
 	}
 
@@ -74,12 +75,12 @@ func (a *applier) stageGroup(ctx context.Context, doc fleetfile.WorkerGroup) (id
 	if exists && sameServers && r.ReplaceAfter == nodepool.FormatRepairAfter(old.ReplaceAfter) && !nodepool.SetsNodeSettings(r) {
 		return old.ID, a.claimGroup(doc.Name, old)
 	}
-	if !exists && doc.Count > 0 {
-		if old.Hold, err = a.importHold(ctx, a.after.Clusters[clusterID], old, a.after.accounts[accountID]); err != nil {
+	if !exists && doc.Count > 0 && !a.isCreating(clusterID) {
+		if old.Hold, err = a.importHold(ctx, a.after.Clusters[clusterID], old, account); err != nil {
 			return "", err
 		}
 	}
-	p, err := a.pools.Plan(ctx, a.after.Records, a.after.Clusters[clusterID], old, a.after.accounts[accountID], r, false)
+	p, err := a.pools.Plan(ctx, a.after.Records, a.after.Clusters[clusterID], old, account, r, false)
 	if err != nil {
 		return "", err
 	}
@@ -96,21 +97,22 @@ func (a *applier) stageGroup(ctx context.Context, doc fleetfile.WorkerGroup) (id
 	return p.Pool().ID, a.claimGroup(doc.Name, p.Pool())
 }
 
-// withoutReplacedMembers skips the documents of pool members that no longer exist. An export has a document for each
-// member with patches, and must still apply after auto-repair.
-func (a *applier) withoutReplacedMembers(servers []fleetfile.Server, pools []fleetfile.WorkerGroup) []fleetfile.Server {
-	if len(pools) == 0 {
+// withoutDeletedServers skips the documents of ordered servers that no longer exist. An export has some, and must still
+// apply after a repair.
+func (a *applier) withoutDeletedServers(servers []fleetfile.Server, pools []fleetfile.WorkerGroup) []fleetfile.Server {
+	if len(pools)+len(a.before.orderedNames) == 0 {
 		return servers
 	}
 	known := a.after.serverNames()
 	prefixes := lists.KeyBy(pools, func(pool fleetfile.WorkerGroup) string { return strings.Replace(pool.Name, "/", "-", 1) })
 	return slices.DeleteFunc(slices.Clone(servers), func(doc fleetfile.Server) bool {
-		pool, isMember := prefixes[nodepool.MemberPrefix(path.Base(doc.Name))]
-		if !isMember || doc.Address != "" || known.ids[doc.Name] != nil {
+		name := path.Base(doc.Name)
+		_, isMember := prefixes[nodepool.MemberPrefix(name)]
+		if !isMember && !a.before.orderedNames[name] || doc.Address != "" || known.ids[doc.Name] != nil {
 			return false
 		}
 		a.current = doc.Origin()
-		a.warn("name", fleet.Errorf(fleet.Invalid, "node pool %s has no server %s, so this document is ignored", pool.Name, doc.Name).
+		a.warn("name", fleet.Errorf(fleet.Invalid, "server %s no longer exists, so this document is ignored", doc.Name).
 			WithHint("if the server was replaced, remove the document"))
 		return true
 	})
@@ -148,10 +150,10 @@ func (a *applier) importHold(ctx context.Context, c fleet.Cluster, g fleet.Worke
 // groupChange returns the change that makes a group match its document. Members named in the request are removed first.
 func (a *applier) groupChange(ctx context.Context, old fleet.WorkerGroup, doc fleetfile.WorkerGroup) (client.WorkerGroupChange, error) {
 	r := client.WorkerGroupChange{Type: doc.Type, Locations: doc.Locations}
-	if doc.Type == "" || doc.Account == "" || len(doc.Locations) == 0 {
-		return r, fleet.Errorf(fleet.Invalid, "a node pool requires an account, a type and locations")
+	if doc.Type == "" || len(doc.Locations) == 0 {
+		return r, fleet.Errorf(fleet.Invalid, "a node pool requires a type and locations")
 	}
-	after, err := nodepool.ParseRepairAfter(cmp.Or(doc.ReplaceAfter, fleet.DurationText(nodepool.DefaultRepairAfter)))
+	after, err := nodepool.ParseRepairAfter(cmp.Or(doc.ReplaceAfter, fleet.DurationText(fleet.DefaultRepairAfter)))
 	if r.ReplaceAfter = nodepool.FormatRepairAfter(after); err != nil || old.ID != "" && doc.Count == old.Count {
 		return r, fleetfile.AtField("replaceAfter", err)
 	}
@@ -187,13 +189,8 @@ func (a *applier) addGroupPlan(p *nodepool.Plan) {
 	needed := described.Change.GroupConsent
 	a.plan.Groups = append(a.plan.Groups, described)
 	a.plan.Consent.Remove = append(a.plan.Consent.Remove, needed.Remove...)
-	a.plan.Consent.Claims = append(a.plan.Consent.Claims, needed.Claims...)
-	a.plan.Consent.Workloads = append(a.plan.Consent.Workloads, needed.Workloads...)
+	a.addResourcePlan(*described.Plan)
 	p.AcceptLosses(a.request.GroupConsent)
-	if p.Monthly() != (fleet.Price{}) {
-		a.monthly = a.monthly.Add(p.Monthly().Rounded()) // the sum of the sums that people see
-		a.plan.Consent.Monthly = a.monthly.Net
-	}
 	a.addWrite(func(ctx context.Context, e *store.Edit) error { return p.Write(ctx, e, a.actor, a.m.Now()) })
 }
 
@@ -201,24 +198,33 @@ func (a *applier) addGroupPlan(p *nodepool.Plan) {
 func (a *applier) checkConsent() error {
 	for _, name := range a.plan.Consent.Remove {
 		if !slices.Contains(a.request.Remove, name) {
-			return fleet.Errorf(fleet.Refused, "the files would remove %s from its node pool and cluster, but the request does not confirm this", name).
+			return fleet.Errorf(fleet.Refused, "the files would remove %s from its cluster, but the request does not confirm this", name).
 				WithHint("send the plan's consent with the files")
 		}
 	}
-	return nodepool.CheckAgreedSum("the changed node pools", a.monthly, a.request.Monthly)
+	return nodepool.CheckAgreedSum("the changed node pools and control planes", a.monthly, a.request.Monthly)
 }
 
-// checkPurchases checks the next server of each changed node pool against the staged records.
+// checkPurchases checks the next server of each cluster and node pool against the staged records.
 func (a *applier) checkPurchases(ctx context.Context) {
+	check := func(p *cloud.Purchase, at fleetfile.Position) {
+		if p == nil {
+			return
+		}
+		staged := *p
+		staged.Cluster, staged.Records, staged.Servers = a.after.Clusters[p.Cluster.ID], a.after.Records, values(a.after.servers)
+		staged.WithControlPlane = a.isCreating(p.Cluster.ID)
+		if err := a.orders.CheckPurchase(ctx, staged); err != nil {
+			a.refuse(at, err)
+		}
+	}
+	for _, c := range a.creations {
+		check(&c.quote.Purchases[0], a.sources[c.clusterID].At("cloud.controlPlanes"))
+	}
+	for _, p := range a.controlPlanePlans {
+		check(p.Purchase(), a.sources[p.Spec.ClusterID].At("cloud.controlPlanes"))
+	}
 	for _, p := range a.poolPlans {
-		if p.Purchase() == nil {
-			continue
-		}
-		purchase := *p.Purchase()
-		purchase.Cluster, purchase.Records = a.after.Clusters[p.Pool().ClusterID], a.after.Records
-		purchase.Servers = values(a.after.servers)
-		if err := a.pools.Orders.CheckPurchase(ctx, purchase); err != nil {
-			a.refuse(a.sources[p.Pool().ID].At(""), err)
-		}
+		check(p.Purchase(), a.sources[p.Pool().ID].At(""))
 	}
 }

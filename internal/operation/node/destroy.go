@@ -5,10 +5,14 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
+	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/manage/cloudproject"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/balancer"
@@ -168,8 +172,27 @@ func (o *Operations) destroyQuestion(ctx context.Context, req operation.Request)
 		return q, err
 	}
 	stays, err := own.Resources(ctx)
-	q.Text = q.Title + loss + etcdText + endpointMoveText(req) + req.Warn(teardown.DescribeStaying(stays))
-	return o.withGroupWarning(ctx, req, q, err)
+	if err != nil {
+		return q, err
+	}
+	pool, err := manage.DescribeLeavingGroup(ctx, o.Store, s)
+	p := client.ResourcePlan{
+		Summary: q.Title, Rows: append([]client.ResourceChange{own.Row(s)}, teardown.ResourceRows(client.ActionKeep, stays)...),
+		Notes:    trimmed(loss, etcdText, endpointMoveText(req)),
+		Warnings: trimmed(teardown.DescribeStaying(stays), pool),
+		Consent:  client.Consent{Delete: []string{s.Name}},
+	}
+	if own.Gone {
+		p.Rows[0].Action, p.Rows[0].Monthly, p.Consent.Delete = client.ActionRemove, client.Price{}, nil
+	}
+	req.SetResources(p)
+	q.Text = q.Title + operation.JoinSentences(slices.Concat(p.Notes, p.Warnings))
+	return q, err
+}
+
+// trimmed returns the texts that are not empty, without their leading spaces.
+func trimmed(texts ...string) []string {
+	return slices.DeleteFunc(lists.Map(texts, strings.TrimSpace), func(text string) bool { return text == "" })
 }
 
 // describeDeletion describes, with a leading space, what happens to the server's data and pods.

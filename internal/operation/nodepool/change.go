@@ -22,16 +22,13 @@ func (ps *Pools) Preview(ctx context.Context, clusterRef, name string, r client.
 	if err != nil {
 		return client.WorkerGroupPlan{}, err
 	}
-	plan := p.Describe()
 	required, err := ps.Store.RequiresApproval(ctx, p.cluster.ID)
-	if required && p.RemovesServers() {
-		plan.Does = append(plan.Does, "This requires a second user's approval. Repeat the change once it is approved.")
-	}
-	return plan, err
+	p.needsApproval = required && p.RemovesServers()
+	return p.Describe(), err
 }
 
 // Set creates, changes or ends a pool. The request must have the sum and the names of its preview. This only saves what
-// is wanted: package operation/cloud orders and destroys.
+// is wanted: the next check of the pool orders and destroys.
 func (ps *Pools) Set(ctx context.Context, actor, clusterRef, name string, r client.WorkerGroupChange) (client.WorkerGroupPlan, error) {
 	for attempt := 1; ; attempt++ { // the pool's own loop also writes its record; each attempt checks the consent again
 		plan, err := ps.trySet(ctx, actor, clusterRef, name, r)
@@ -42,7 +39,7 @@ func (ps *Pools) Set(ctx context.Context, actor, clusterRef, name string, r clie
 }
 
 func (ps *Pools) trySet(ctx context.Context, actor, clusterRef, name string, r client.WorkerGroupChange) (client.WorkerGroupPlan, error) {
-	p, err := ps.planNamed(ctx, clusterRef, name, r, checkMaySpend)
+	p, err := ps.planNamed(ctx, clusterRef, name, r, cloud.CheckMayOrder)
 	if err != nil {
 		return client.WorkerGroupPlan{}, err
 	}
@@ -68,7 +65,7 @@ func (ps *Pools) trySet(ctx context.Context, actor, clusterRef, name string, r c
 		return ps.save(ctx, actor, p)
 	}
 	if p.RemovesServers() {
-		err = ps.Operations.WithApproval(ctx, actor, p.cluster.ID, "set-worker-group", p.DescribeRemovals(), strings.Join(p.describeMembers(), " "), save)
+		err = ps.Operations.WithApproval(ctx, actor, p.cluster.ID, "set-worker-group", p.DescribeRemovals(), p.describeLoss(), save)
 	} else {
 		err = save(ctx)
 	}
@@ -134,17 +131,12 @@ func (ps *Pools) planNamed(
 	return p, err
 }
 
-// checkMaySpend needs an administrator everywhere, because an account belongs to no cluster.
-func checkMaySpend(ctx context.Context) error {
-	return rights.Check(ctx, rights.Level{Role: rights.Administrator})
-}
-
 // checkMayQuote admits requests that see all accounts. Others are told which role the change itself needs.
 func checkMayQuote(ctx context.Context) error {
 	if !rights.ScopeOf(ctx).Limited {
 		return nil
 	}
-	return checkMaySpend(ctx)
+	return cloud.CheckMayOrder(ctx)
 }
 
 func CheckSameAccount(g fleet.WorkerGroup, account fleet.Account) error {

@@ -3,7 +3,6 @@ package nodepool
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -18,10 +17,8 @@ import (
 )
 
 const (
-	maxSize            = 100
-	DefaultRepairAfter = 30 * time.Minute
-	minReplaceAfter    = 10 * time.Minute // a reboot may take nearly as long
-	never              = "never"
+	minReplaceAfter = 10 * time.Minute // a reboot may take nearly as long
+	never           = "never"
 )
 
 // Plan is a checked change of a node pool.
@@ -41,6 +38,8 @@ type Plan struct {
 	rolled         []Member    // staying members whose replacement needs consent
 	largerType     string      // of a rolled member, if it has more CPU or memory than its successor
 	current        fleet.Price // like monthly, but with each member at its own type
+	highestNumber  int         // of its servers' names so far
+	needsApproval  bool        // set only for a preview
 	workloads
 
 	records *store.Records
@@ -62,7 +61,7 @@ func (ps *Pools) Plan(
 	}
 	if old.ID == "" {
 		p.old = fleet.WorkerGroup{}
-		p.group.ID, p.group.ClusterID, p.group.AccountID, p.group.ReplaceAfter = fleet.NewID(), c.ID, account.ID, DefaultRepairAfter
+		p.group.ID, p.group.ClusterID, p.group.AccountID, p.group.ReplaceAfter = fleet.NewID(), c.ID, account.ID, fleet.DefaultRepairAfter
 	} else {
 		members, err := LoadMembers(ctx, ps.Store, old)
 		if err != nil {
@@ -172,8 +171,8 @@ func (p *Plan) planSettings() (err error) {
 	switch {
 	case g.Type == "" || len(g.Locations) == 0 || p.old.ID == "" && r.Count == nil && len(p.added) == 0:
 		return fleet.Errorf(fleet.Invalid, "cluster %s has no node pool %q, and a new one requires a type, locations and a count", p.cluster.Name, g.Name)
-	case g.Count < 0 || g.Count > maxSize:
-		return fleetfile.AtField("count", fleet.Errorf(fleet.Invalid, "a node pool must have 0 to %d workers, not %d", maxSize, g.Count))
+	case g.Count < 0 || g.Count > fleet.MaxPoolSize:
+		return fleetfile.AtField("count", fleet.Errorf(fleet.Invalid, "a node pool must have 0 to %d workers, not %d", fleet.MaxPoolSize, g.Count))
 	}
 	if err := fleet.CheckName("node pool", g.Name); err != nil {
 		return err
@@ -273,35 +272,6 @@ func (p *Plan) confirmsSize() bool {
 	return p.request.Count != nil || p.request.Roll || p.resumes() || p.group.Count != p.old.Count
 }
 
-// Describe returns the plan for users, with the request that confirms it.
-func (p *Plan) Describe() client.WorkerGroupPlan {
-	out := client.WorkerGroupPlan{Cluster: p.cluster.Name, Name: p.group.Name, Change: p.request, Currency: p.monthly.Currency}
-	if p.request.End {
-		out.Does = []string{fmt.Sprintf("The %s is deleted. Its servers remain as standalone workers and are still billed.", p.title())}
-		if len(p.old.Removals) > 0 {
-			out.Does = append(out.Does, "Pending removals are cancelled, unless they have started.")
-		} else if len(p.staying) == 0 {
-			out.Does = []string{fmt.Sprintf("The %s is deleted. It has no servers.", p.title())}
-		}
-		if len(p.staying) > 0 && len(p.old.Labels)+len(p.old.Taints) > 0 {
-			out.Does = append(out.Does, "The nodes lose the pool's labels and taints. To keep them, create a rule first.")
-		}
-		return out
-	}
-
-	out.Order, out.Change.GroupConsent = p.toOrder(), p.consent()
-	if p.group.Count != p.old.Count && len(p.staying) <= p.group.Count {
-		out.Change.Count = new(p.group.Count)
-	}
-	out.Change.Add = slices.Concat(p.request.Add, p.resume.proposed)
-	out.HoldData, _ = p.dataAtRisk()
-	out.Change.Replace = memberNames(p.rolled)
-	out.Does = slices.Concat(
-		p.describeSettings(), p.describeNodeSettings(), p.describePause(), p.describeRoll(), p.describeMembers(), p.describeCost(),
-	)
-	return out
-}
-
 func (p *Plan) consent() (c client.GroupConsent) {
 	if p.monthly != (fleet.Price{}) {
 		c.Monthly = p.monthly.Rounded().Net
@@ -321,60 +291,6 @@ func (m Member) Ref() string {
 	return m.Server.Ref()
 }
 
-func (p *Plan) describeSettings() []string {
-	if p.deletes() {
-		return []string{fmt.Sprintf("The %s is deleted once it has no servers.", p.title())}
-	}
-	g, old := p.group, p.old
-	all := []string{fmt.Sprintf("The %s is set to %s.", p.title(), describeSpec(g.GroupSpec))}
-	if old.ID != "" && len(p.staying) > 0 && p.changesOffer() && !p.request.Roll {
-		all = append(all, "Type and locations apply to new servers only: existing servers are unchanged.")
-	}
-	switch {
-	case old.ID != "" && g.ReplaceAfter == old.ReplaceAfter && !p.resumes():
-	case g.ReplaceAfter == 0:
-		all = append(all, "Auto-repair is disabled.")
-	default:
-		all = append(all, "Auto-repair: a node that is down for "+fleet.FormatDuration(g.ReplaceAfter)+" is replaced, and its server deleted.")
-	}
-	return all
-}
-
-func describeSpec(g fleet.GroupSpec) string {
-	return fmt.Sprintf("%d × %s in %s", g.Count, g.Type, strings.Join(g.Locations, ", "))
-}
-
-func (p *Plan) describeMembers() (all []string) {
-	for _, m := range p.added {
-		switch {
-		case p.readopts(m):
-			all = append(all, m.Name+" is re-adopted: this manager now owns it, and may delete it to scale down or repair the pool.")
-		case m.Order.ID == "":
-			all = append(all, m.Name+" joins the pool. The manager did not create it and never deletes it.")
-		default:
-			all = append(all, m.Name+" joins the pool.")
-		}
-	}
-	for _, m := range slices.Concat(p.removed, p.rolled) {
-		switch {
-		case m.Order.ID == "":
-			all = append(all, m.Name+" is wiped and detached from the cluster. The manager did not create it, so it remains at Hetzner and is still billed.")
-		case m.Order.State == fleet.OrderWanted && !p.group.Roll.Includes(m.ID):
-			all = append(all, "The order for "+m.Name+" is cancelled.")
-		default:
-			all = append(all, fmt.Sprintf("%s (%s) will be deleted, with all data on its disk.", m.Name, m.State))
-		}
-		all = append(all, p.impacts[m.ID].Warnings()...)
-	}
-	for _, m := range p.refused {
-		all = append(all, "The unfilled order for "+m.Name+" ("+m.Order.Type+") is cancelled.")
-	}
-	if p.snapshotErr != nil {
-		all = append(all, "Could not check Kubernetes for volumes and pods. Each removal waits for it, and asks before it loses any.")
-	}
-	return all
-}
-
 // Pool returns the pool as it is after the change.
 func (p *Plan) Pool() fleet.WorkerGroup { return p.group }
 
@@ -383,9 +299,6 @@ func (p *Plan) Staying() []Member { return p.staying }
 
 // Purchase returns the pool's next server, or nil if the change neither orders one nor chooses another type.
 func (p *Plan) Purchase() *cloud.Purchase { return p.purchase }
-
-// Monthly returns the cost of the whole pool. It is zero if no price needs confirmation.
-func (p *Plan) Monthly() fleet.Price { return p.monthly }
 
 // AcceptLosses lets the removals lose those of the plan's claims and workloads that the consent names.
 func (p *Plan) AcceptLosses(given client.GroupConsent) {

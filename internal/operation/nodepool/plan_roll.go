@@ -100,10 +100,6 @@ func (p *Plan) describeRoll() (all []string) {
 	case p.request.Roll:
 		all = append(all, "It has no members to replace.")
 	}
-	if p.largerType != "" {
-		all = append(all, p.group.Type+" is smaller than "+p.largerType+". Pods that no longer fit stay Pending, "+
-			"and the roll does not stop for them. Check their requests first.")
-	}
 	for _, m := range p.staying {
 		if p.request.Roll && m.Order.ID == "" {
 			all = append(all, m.Name+" is not replaced, because the manager did not create it and cannot delete it.")

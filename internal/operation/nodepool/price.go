@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/machineconfig/fleetfile"
+	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation/cloud"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
 )
@@ -23,10 +23,8 @@ func (ps *Pools) planPrice(ctx context.Context, p *Plan, account fleet.Account) 
 		return nil
 	}
 
-	driver, err := ps.Drivers.Driver(ctx, g.AccountID)
-	if fleet.KindOf(err) == fleet.NotFound && account.ID != "" { // files may define the account, too
-		driver, err = ps.Drivers.New(account)
-	}
+	account.ID = g.AccountID
+	driver, err := manage.DriverOf(ctx, ps.Drivers, account)
 	if err != nil {
 		return err
 	}
@@ -34,7 +32,7 @@ func (ps *Pools) planPrice(ctx context.Context, p *Plan, account fleet.Account) 
 	if err != nil {
 		return err
 	}
-	each, err := highestPrice(catalog, g.Type, g.Locations...)
+	each, err := cloud.HighestPrice(catalog, g.Type, g.Locations...)
 	if err != nil {
 		return err
 	}
@@ -52,6 +50,9 @@ func (ps *Pools) planPrice(ctx context.Context, p *Plan, account fleet.Account) 
 	}
 	changesFutureServers := isOtherOffer && g.Count > 0 && !g.Hold.Paused
 	if p.toOrder()+len(p.rolled) > 0 || changesFutureServers {
+		if p.highestNumber, err = ps.Store.HighestNumber(ctx, p.cluster.Name+"-"+g.Name); err != nil {
+			return err
+		}
 		purchase, err := ps.nextPurchase(ctx, driver, p.cluster, *g)
 		p.purchase = &purchase
 		return err
@@ -73,7 +74,7 @@ func (p *Plan) sumPrices(catalog provider.Catalog) {
 		p.monthly = p.monthly.Add(g.Agreed)
 	}
 	for _, m := range p.staying {
-		own, err := highestPrice(catalog, m.serverType(), m.location())
+		own, err := cloud.HighestPrice(catalog, m.serverType(), m.location())
 		if err != nil { // it is no longer sold, or has no location yet
 			own = cmp.Or(m.Order.Agreed, g.Agreed)
 		}
@@ -91,7 +92,7 @@ func memberPrice(ctx context.Context, driver provider.Driver, g fleet.GroupSpec)
 	if err != nil {
 		return fleet.Price{}, err
 	}
-	return highestPrice(catalog, g.Type, g.Locations...)
+	return cloud.HighestPrice(catalog, g.Type, g.Locations...)
 }
 
 func poolCatalog(ctx context.Context, driver provider.Driver) (provider.Catalog, error) {
@@ -102,26 +103,7 @@ func poolCatalog(ctx context.Context, driver provider.Driver) (provider.Catalog,
 	return cloud.Catalog(ctx)
 }
 
-func highestPrice(catalog provider.Catalog, serverType string, locations ...string) (most fleet.Price, err error) {
-	if _, err := catalog.FindType(serverType); err != nil {
-		return most, fleetfile.AtField("type", err)
-	}
-	offers, err := catalog.FindOffers(serverType, locations)
-	if err != nil {
-		return most, fleetfile.AtField("locations", err)
-	}
-	for _, offer := range offers {
-		if offer.Monthly.Exceeds(most) {
-			most = offer.Monthly
-		}
-	}
-	return most, nil
-}
-
 func (p *Plan) describeCost() (all []string) {
-	if n := p.toOrder(); n > 0 {
-		all = append(all, fmt.Sprintf("It orders %d now, adding up to %s per month.", n, p.group.Agreed.Times(n)))
-	}
 	if p.monthly == (fleet.Price{}) {
 		return all
 	}

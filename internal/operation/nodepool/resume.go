@@ -223,9 +223,6 @@ func (p *Plan) describePause() (all []string) {
 	if p.toOrder()+len(p.removed)+len(p.rolled) == 0 {
 		all = append(all, "No server is ordered or deleted now.")
 	}
-	for _, m := range p.resume.gone {
-		all = append(all, m.Name+" no longer exists at Hetzner, so its record is removed.")
-	}
 	for _, name := range p.resume.leftOut {
 		all = append(all, name+" is named like a member, but stays outside the pool and is billed separately.")
 	}

@@ -194,8 +194,5 @@ func (p *Plan) describePendingChanges() (all []string) {
 	if slices.ContainsFunc(p.reassigned, keepsExtensions) {
 		all = append(all, "Without a schematic, running nodes keep their extensions until they are replaced.")
 	}
-	for _, w := range p.configs.Warnings {
-		all = append(all, "Warning: "+w.Reason)
-	}
 	return all
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 	"github.com/talos-manager/talos-manager/internal/manage/cloudproject"
@@ -31,6 +32,8 @@ type doomedServer struct {
 	ID      string `json:"id"` // "" if its order has no server yet
 	Name    string `json:"name"`
 	OrderID string `json:"order"`
+
+	row client.ResourceChange
 }
 
 const doomedKey workflow.Key[doomedCluster] = "destroy"
@@ -92,7 +95,7 @@ func (o *clusters) findDoomed(ctx context.Context, req destroyClusterRequest) (d
 		if err := own.CheckUnprotected(); err != nil {
 			return d, err
 		}
-		doomed := doomedServer{ID: s.ID, Name: s.Name, OrderID: own.Order.ID}
+		doomed := doomedServer{ID: s.ID, Name: s.Name, OrderID: own.Order.ID, row: own.Row(s)}
 		switch {
 		case own.Ours && s.Assignment.Role == fleet.ControlPlane:
 			d.Servers = append(d.Servers, doomed)
@@ -148,7 +151,11 @@ func (o *clusters) addUnassignedOrders(ctx context.Context, c fleet.Cluster, d *
 				continue
 			}
 		}
-		d.Servers = slices.Insert(d.Servers, 0, doomedServer{ID: order.ServerID, Name: order.Name, OrderID: order.ID})
+		row := Ownership{Order: order, Ours: true}.Row(fleet.Server{Name: order.Name, Product: order.Type, Location: order.Location})
+		if order.ServerID == "" {
+			row.Action, row.Monthly = client.ActionCancel, client.Price{}
+		}
+		d.Servers = slices.Insert(d.Servers, 0, doomedServer{ID: order.ServerID, Name: order.Name, OrderID: order.ID, row: row})
 	}
 	return nil
 }

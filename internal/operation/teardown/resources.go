@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/base/lists"
@@ -191,17 +190,4 @@ func (o *clusters) closeResourceOrder(
 		}
 		return e.RemoveResourceOrder(ctx, order)
 	})
-}
-
-// describeResources names every resource that is deleted, however many there are.
-func (d doomedCluster) describeResources() (lines []string) {
-	if len(d.Delete) > 0 {
-		names := lists.Map(d.Delete, func(r provider.Resource) string { return describeResource(r) + " " + describePrice(r) })
-		lines = append(lines, "These resources are permanently deleted (prices per month): "+strings.Join(names, ", ")+".")
-	}
-	if d.unreachable {
-		lines = append(lines, "The Kubernetes API is unreachable. Unless it responds when the deletion starts, "+
-			"the load balancers of Services cannot be identified, and are kept.")
-	}
-	return lines
 }

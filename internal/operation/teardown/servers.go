@@ -1,13 +1,16 @@
 package teardown
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/resourceplan"
 	"github.com/talos-manager/talos-manager/internal/manage/cloudproject"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
@@ -103,7 +106,7 @@ func DescribeStaying(all []provider.Resource) string {
 	var names []string
 	var sum fleet.Price
 	for _, r := range all {
-		names, sum = append(names, describeResource(r)+" "+describePrice(r)), sum.Add(r.Monthly)
+		names, sum = append(names, describeResource(r)+" "+describePrice(r.Monthly)), sum.Add(r.Monthly)
 	}
 	if sum.Currency == "" {
 		return "These resources remain and are still billed: " + fleet.JoinTruncated(names, maxNamesInPlan) + "."
@@ -115,11 +118,23 @@ func DescribeStaying(all []provider.Resource) string {
 	return fmt.Sprintf("These resources remain and cost %s per month at current prices: %s.", total, fleet.JoinTruncated(names, maxNamesInPlan))
 }
 
-func describePrice(r provider.Resource) string {
-	if r.Monthly.Net == "" {
+// Row returns the row of a server that is deleted, or only wiped if the manager has not created it.
+func (own Ownership) Row(s fleet.Server) client.ResourceChange {
+	row := client.ResourceChange{
+		Kind: resourceplan.KindOf(cmp.Or(s.Assignment.Role, own.Order.Role)), Name: s.Name, Action: client.ActionDelete,
+		Before: resourceplan.Describe(s.Product, s.Location), Monthly: resourceplan.Price(own.Order.Agreed),
+	}
+	if !own.Ours {
+		row.Action = client.ActionWipe
+	}
+	return row
+}
+
+func describePrice(monthly fleet.Price) string {
+	if monthly.Net == "" {
 		return "at an unknown price"
 	}
-	return "at " + r.Monthly.Rounded().Net + " " + r.Monthly.Currency
+	return "at " + monthly.Rounded().Net + " " + monthly.Currency
 }
 
 func describeResource(r provider.Resource) string {
@@ -221,7 +236,7 @@ func (o Servers) ForgetServer(ctx context.Context, run *workflow.Run, id, name s
 func (o Servers) TidyUp(ctx context.Context, run *workflow.Run, orderIDs []string, stays []provider.Resource) error {
 	for _, r := range stays {
 		if r.Monthly.Net == "" {
-			run.Warn(ctx, "%s remains, %s", describeResource(r), describePrice(r))
+			run.Warn(ctx, "%s remains, %s", describeResource(r), describePrice(r.Monthly))
 			continue
 		}
 		run.Warn(ctx, "%s remains and costs %s per month", describeResource(r), r.Monthly)

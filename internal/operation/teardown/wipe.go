@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -202,12 +201,4 @@ func (o *clusters) releaseWiped(ctx context.Context, run *workflow.Run, s fleet.
 		run.Log(ctx, "%s is unassigned", s.Name)
 	}
 	return o.WaitIfBusy(err, "the record of "+s.Name)
-}
-
-// finalResetRequest returns the reset of a node whose cluster is being destroyed, so pods and quorum no longer matter.
-func finalResetRequest(s fleet.Server) workflow.Request {
-	return workflow.Request{
-		Kind: verb.Reset.Kind, Key: s.ID, ServerID: s.ID, ClusterID: s.Assignment.ClusterID,
-		Input: verb.ResetOptions{Confirmation: verb.Confirmation{Yes: true}, Pods: "stop", LoseQuorum: true},
-	}
 }

@@ -13,7 +13,7 @@ import (
 
 func (a *api) showVersion(context.Context, *empty) (*body[client.Version], error) {
 	return &body[client.Version]{client.Version{
-		Version: a.Version, Commit: vcsRevision(), ClusterSetup: true,
+		Version: a.Version, Commit: vcsRevision(), ClusterSetup: true, ClusterSpec: true,
 		Talos: machineconfig.NewestTalos(), Kubernetes: machineconfig.DefaultKubernetes(),
 	}}, nil
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/clusterspec"
 	"github.com/talos-manager/talos-manager/internal/fleet/field"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/manage"
@@ -30,9 +31,12 @@ func (a *api) showCluster(ctx context.Context, in *ByRef) (*body[client.Cluster]
 		return nil, err
 	}
 	out, err := a.clusterResponse(ctx, c)
-	if err == nil {
-		out.Body.Authorities = machineconfig.CAFingerprints(&c)
+	if err != nil {
+		return nil, err
 	}
+	spec, err := a.store.ClusterSpec(ctx, c.ID)
+	account, _ := a.store.Account(ctx, spec.AccountID) // the caller may not see it
+	out.Body.Authorities, out.Body.Spec = machineconfig.CAFingerprints(&c), clusterspec.ForAPI(spec.Of(c), account.Name)
 	return out, err
 }
 

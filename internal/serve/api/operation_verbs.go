@@ -89,6 +89,7 @@ func toOperationPreview(result operation.DryRunResult) client.OperationPreview {
 	out := client.OperationPreview{
 		Kind: result.Kind, Name: result.Name, Does: result.Does, Takes: result.Loses, Guards: result.Guards, Question: result.Question.Text, Answer: result.Question.ExampleAnswer(),
 		Approval: result.Approval, Unreachable: result.Plan.Unreachable, Texts: result.Texts, Losses: result.Losses,
+		Plan: result.Resources,
 	}
 	if result.Question.Text == "" {
 		out.Finds = result.Question.Title

@@ -19,6 +19,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/operation/adopt"
 	"github.com/talos-manager/talos-manager/internal/operation/cloud"
 	"github.com/talos-manager/talos-manager/internal/operation/cluster"
+	"github.com/talos-manager/talos-manager/internal/operation/controlplanes"
 	"github.com/talos-manager/talos-manager/internal/operation/firewalls"
 	"github.com/talos-manager/talos-manager/internal/operation/gitops"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
@@ -76,7 +77,7 @@ func New(o Options) (*Core, error) {
 	c.InstallOps = install.New(r, c.ClusterOps, c.Firewalls)
 	c.Cloud = cloud.New(r, c.Manager, c.ClusterOps, c.InstallOps)
 	c.Pools = nodepool.New(r, c.Manager, c.Cloud)
-	c.Files = gitops.New(c.Manager, c.Pools)
+	c.Files = gitops.New(c.Manager, c.Pools, c.Cloud, controlplanes.New(r, c.Cloud, c.ClusterOps))
 	c.Orphans = &cloudproject.Orphans{Store: r.Store, Drivers: o.Drivers, Clusters: c.Manager, Log: r.Log, Now: r.Now}
 	c.Adopter = adopt.New(r, c.Manager)
 	c.Reconciler = &reconcile.Reconciler{

@@ -80,7 +80,7 @@ var otherFields = map[verb.Source]page.Field{
 	verb.FreeServers:        {Label: "Other unassigned server", Hint: "Enter its name if it is not listed."},
 	verb.WorkerCounts:       {Label: "Custom max unavailable", Hint: "A number of workers, or a percentage such as 20%."},
 	verb.Volumes:            {Label: "Delete these volumes instead", Placeholder: "EPHEMERAL,u-data"},
-	verb.ControlPlanes:      {Label: "Other permanently lost etcd members", Hint: "Comma-separated hostnames."},
+	verb.ControlPlaneNodes:  {Label: "Other permanently lost etcd members", Hint: "Comma-separated hostnames."},
 }
 
 // settleValue makes the option's value and its choices agree, so that the page shows exactly what it would start. Without a valid
@@ -148,7 +148,7 @@ func (s *Site) loadChoices(ctx context.Context, req request, o verb.Option) ([]p
 		return s.freeServerChoices(ctx, req.server)
 	case verb.Snapshots:
 		return s.snapshotChoices(ctx, req.cluster)
-	case verb.ControlPlanes, verb.EtcdMembers:
+	case verb.ControlPlaneNodes, verb.EtcdMembers:
 		return s.controlPlaneChoices(ctx, req.cluster, o.Source)
 	case verb.UploadedExtensions:
 		return s.uploadedExtensionChoices(ctx)

@@ -18,16 +18,17 @@ import (
 
 // plan is the section "What happens".
 type plan struct {
-	Checking bool   // the dry run has not answered yet
-	Verdict  string // "Checked just now: nothing is in the way"
-	Problem  *page.Notice
-	Warnings []page.Notice
-	Title    string // of the operation's question, as a statement
-	Rows     []planRow
-	Notes    []string // whole sentences, below the rows
-	Texts    []client.TextChange
-	StartsAt time.Time // zero if the rows have no times
-	Changing int       // how many nodes or servers change
+	Checking  bool   // the dry run has not answered yet
+	Verdict   string // "Checked just now: nothing is in the way"
+	Problem   *page.Notice
+	Warnings  []page.Notice
+	Title     string // of the operation's question, as a statement
+	Rows      []planRow
+	Notes     []string // whole sentences, below the rows
+	Texts     []client.TextChange
+	Resources *client.ResourcePlan // replaces Rows
+	StartsAt  time.Time            // zero if the rows have no times
+	Changing  int                  // how many nodes or servers change
 
 	WarningKeys []string // the warningsKey of each dry run that warns
 	EligibleIDs []string // the servers that a bulk action applies to
@@ -67,6 +68,9 @@ func (s *Site) loadPlan(ctx context.Context, req request, dryRun *operation.DryR
 	}
 
 	switch {
+	case result.Resources != nil: // addWarnings shows its warnings and its approval
+		p.Resources = new(*result.Resources)
+		p.Resources.Warnings, p.Resources.Consent.Approval = nil, ""
 	case len(req.nodes.groups) > 0:
 		p.Rows, p.Changing = s.forecastRollout(ctx, req, result.Plan).rows(req.nodes)
 		p.StartsAt = time.Now().Truncate(time.Minute)

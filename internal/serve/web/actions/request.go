@@ -87,7 +87,7 @@ func readOptions(v verb.Verb, form url.Values) map[string]string {
 }
 
 func allowsSeveral(o verb.Option) bool {
-	return o.Source == verb.ControlPlanes || o.Source == verb.Disks
+	return o.Source == verb.ControlPlaneNodes || o.Source == verb.Disks
 }
 
 // optionOf returns the option whose values come from one of sources.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/clusterspec"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
 )
 
@@ -16,6 +17,9 @@ type cloudData struct {
 	Unfinished []string // the names of the orders that are not nodes yet
 	Groups     []groupRow
 	PoolCosts  map[string]client.CostSum
+
+	ControlPlanes string // as the spec has them; "" without one
+	Actions       []page.Action
 
 	Balancer, Network         fleet.CloudLink
 	BalancerName, NetworkName string
@@ -31,14 +35,20 @@ func (s *Site) loadCloudData(ctx context.Context, f frame, cost client.ClusterCo
 	c := f.Cluster
 	d := cloudData{
 		ClusterID: c.ID, Balancer: c.Cloud.Balancer, BalancerName: c.LoadBalancer, Targets: balancerStatus(c), Network: c.Cloud.Network, NetworkName: c.CloudNetwork,
-		PoolCosts: cost.Pools,
+		PoolCosts: cost.Pools, Actions: f.header.Actions,
 	}
 	for _, order := range f.orders {
 		if order.State.IsUnfinished() && order.GroupID == "" {
 			d.Unfinished = append(d.Unfinished, order.Name)
 		}
 	}
-	var err error
+	spec, err := s.Store.ClusterSpec(ctx, c.ID)
+	if err != nil {
+		return d, err
+	}
+	if spec.Exists() {
+		d.ControlPlanes = clusterspec.Describe(spec.ControlPlanes)
+	}
 	d.Groups, err = s.pools.GetKeyed(ctx, s.Store, c.ID, time.Minute, func(ctx context.Context) ([]groupRow, error) {
 		return s.loadGroupRows(ctx, c)
 	})

@@ -185,6 +185,7 @@ func parseNewServers(form url.Values) (n client.NewServers, err error) {
 	if n.Workers, err = parseCount(form, "workers"); err != nil {
 		return n, err
 	}
+	n.InPool = n.Workers > 0
 	if n.NewCluster != nil {
 		parseSetup(form, &n)
 	}
@@ -228,14 +229,6 @@ func (s *Site) loadQuotePage(r *http.Request) (page.View, error) {
 	return createView(form, quotePage(form, n, q, choicesOf(r.PostForm)), createCommands(n, q)...), nil
 }
 
-func describeReplaced(orders []client.Order) string {
-	var names []string
-	for _, o := range orders {
-		names = append(names, fmt.Sprintf("%s (%s in %s)", o.Name, o.Type, o.Location))
-	}
-	return "This cancels " + fleet.FormatCount(len(orders), "unfilled order") + ": " + fleet.JoinTruncated(names, 5) + "."
-}
-
 // formatNet returns "107.97 EUR". parseNet is its inverse.
 func formatNet(p client.Price) string { return p.Net + " " + p.Currency }
 
@@ -244,26 +237,20 @@ func parseNet(text string) (p client.Price) {
 	return p
 }
 
-// createCommands returns the commands that order the same servers, one for each role. The API needs only one call.
+// createCommands returns the call that orders the same servers, and the command for the control planes among them.
 func createCommands(n client.NewServers, q client.Quote) (all []page.Command) {
 	n.Account, n.Agreed = q.Account, q.Monthly
 	body, _ := json.Marshal(n) // it has only strings and numbers
 	all = []page.Command{{Label: "Order them all", API: "POST /api/v1/orders " + string(body)}}
-	if q.NewCluster {
+	if q.NewCluster || n.ControlPlanes == 0 {
 		return all
 	}
-	add := func(role, serverType string, count int) {
-		command := fmt.Sprintf("server create --cluster %s --account %s --role %s --type %s --location %s --count %d", q.Cluster, q.Account, role, serverType, strings.Join(n.Locations, ","), count)
-		if n.Name != "" {
-			command += " --name " + n.Name
-		}
-		if count > 0 {
-			all = append(all, page.Command{Label: "Order the " + strings.ToLower(page.RoleTitle(fleet.Role(role))) + "s", CLI: command})
-		}
+	command := fmt.Sprintf("server create --cluster %s --account %s --role %s --type %s --location %s --count %d",
+		q.Cluster, q.Account, client.ControlPlane, cmp.Or(n.ControlPlaneType, n.Type), strings.Join(n.Locations, ","), n.ControlPlanes)
+	if n.Name != "" {
+		command += " --name " + n.Name
 	}
-	add(client.ControlPlane, cmp.Or(n.ControlPlaneType, n.Type), n.ControlPlanes)
-	add(client.Worker, n.Type, n.Workers)
-	return all
+	return append(all, page.Command{Label: "Order the control planes", CLI: command})
 }
 
 // CreateServers leads to the preview of the form. From the preview it orders, for no more than the sum that was shown.

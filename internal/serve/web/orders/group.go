@@ -245,7 +245,7 @@ func (s *Site) loadGroupPreview(r *http.Request, c fleet.Cluster) (page.View, er
 	}
 	form := page.ActionForm{
 		Name: groupForm, Title: "Node pool " + plan.Name + " of " + c.Name, Post: groupPath(c), Back: editURL(r, groupPath(c)), Small: true,
-		Summary: plan.Does[0], Button: groupButton(plan), LosesData: destroysMembers(plan),
+		Summary: plan.Plan.Summary, Button: groupButton(plan), LosesData: destroysMembers(plan),
 	}
 	if plan.Change.Monthly != "" {
 		form.Hint = "Net, at current prices."
@@ -311,5 +311,5 @@ func (s *Site) SetGroup(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadGroupPage, err)
 	}
-	return s.RedirectStarted(w, r, "/clusters/"+c.ID, plan.Does[0])
+	return s.RedirectStarted(w, r, "/clusters/"+c.ID, plan.Plan.Summary)
 }

@@ -64,25 +64,3 @@ func addonsOf(n client.NewServers) []string {
 	names, _ := addon.ForSetup(*n.NewCluster.Setup) // the quote reports the error
 	return names
 }
-
-// setupWarnings returns what a new cluster cannot do with its numbers of control planes and workers.
-func setupWarnings(n client.NewServers) (warnings []string) {
-	if n.NewCluster == nil {
-		return nil
-	}
-	if n.ControlPlanes == 1 {
-		warnings = append(warnings, "With one control plane, the cluster is not highly available. That needs three.")
-	}
-	if n.Workers == 0 && !n.NewCluster.Setup.ScheduleOnControlPlanes {
-		warnings = append(warnings, "Without workers, your pods cannot run and load balancers have no targets. "+
-			"Go back to add a worker, or to run workloads on the control planes.")
-	}
-	return warnings
-}
-
-func resourceTitle(r client.QuotedResource) string {
-	if r.Kind == fleet.NetworkOrder {
-		return "Private network"
-	}
-	return "API load balancer"
-}

@@ -141,6 +141,9 @@ func clusterOffers(subject Subject) (all []offer) {
 		if v.Kind == verb.DestroyCluster.Kind {
 			applies = runs || subject.HasOrder
 		}
+		if v.CloudOnly {
+			applies = runs && subject.HasOrder
+		}
 		if v.Page.AddsBalancer {
 			applies = runs && c.Endpoint != c.Cloud.Balancer.Endpoint
 		}

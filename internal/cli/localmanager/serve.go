@@ -1,4 +1,4 @@
-package up
+package localmanager
 
 import (
 	"context"
@@ -21,12 +21,14 @@ import (
 	"github.com/talos-manager/talos-manager/internal/serve/app"
 )
 
+// AnyAddress lets the system choose the port.
+const AnyAddress = "127.0.0.1:0"
+
 const (
-	managerLogFile      = "manager.log" // in the data directory
-	defaultLocalAddress = "127.0.0.1:8080"
-	anyLocalAddress     = "127.0.0.1:0"
-	managerStartTimeout = 2 * time.Minute
-	managerPollInterval = 50 * time.Millisecond
+	logFile        = "manager.log" // in the data directory
+	defaultAddress = "127.0.0.1:8080"
+	startTimeout   = 2 * time.Minute
+	pollInterval   = 50 * time.Millisecond
 )
 
 // inheritedSettings are the only settings that a manager started by up takes from the environment. Variables such as HOST, PORT
@@ -42,14 +44,14 @@ var dispensableSettings = []string{
 	"hetzner-cloud-api-token", "hetzner-webservice-user", "hetzner-webservice-password",
 }
 
-// ensureRunning returns the manager that runs on dir, and starts one if there is none. It prefers address.
-func (env Env) ensureRunning(ctx context.Context, dir, address string) (r app.Running, started bool, err error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, managerStartTimeout,
-		fleet.Errorf(fleet.Unavailable, "no response after %s", managerStartTimeout).WithHint("check its log, which up writes to %s", filepath.Join(dir, managerLogFile)))
+// EnsureRunning returns the manager that runs on dir, and starts one if there is none. It prefers address.
+func EnsureRunning(ctx context.Context, t *term.Terminal, dir, address string) (r app.Running, started bool, err error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, startTimeout,
+		fleet.Errorf(fleet.Unavailable, "no response after %s", startTimeout).WithHint("check its log, which up writes to %s", filepath.Join(dir, logFile)))
 	defer cancel()
 
 	found := false
-	err = wait.Until(ctx, "the manager in "+dir, managerPollInterval, func(ctx context.Context) (bool, error) {
+	err = wait.Until(ctx, "the manager in "+dir, pollInterval, func(ctx context.Context) (bool, error) {
 		r, found = app.FindRunning(dir)
 		return !found || isServing(ctx, r.URL), nil // a manager that shuts down is still found
 	})
@@ -61,14 +63,14 @@ func (env Env) ensureRunning(ctx context.Context, dir, address string) (r app.Ru
 		return r, false, err
 	}
 	if !isFreeAddress(address) {
-		address = anyLocalAddress
+		address = AnyAddress
 	}
 	r, err = startManager(ctx, dir, address)
 	if _, exited := errors.AsType[*exec.ExitError](err); exited && !isFreeAddress(address) { // another program was faster
-		r, err = startManager(ctx, dir, anyLocalAddress)
+		r, err = startManager(ctx, dir, AnyAddress)
 	}
 	if exit, exited := errors.AsType[*exec.ExitError](err); exited {
-		return r, false, env.reportFailedStart(dir, exit)
+		return r, false, reportFailedStart(t, dir, exit)
 	}
 	return r, true, err
 }
@@ -136,7 +138,7 @@ func startManager(ctx context.Context, dir, address string) (r app.Running, err 
 	ended := make(chan error, 1)
 	go func() { ended <- cmd.Wait() }() // the manager outlives this program
 
-	err = wait.Until(ctx, "the manager to start", managerPollInterval, func(context.Context) (found bool, err error) {
+	err = wait.Until(ctx, "the manager to start", pollInterval, func(context.Context) (found bool, err error) {
 		if r, found = app.FindRunning(dir); found || len(ended) == 0 {
 			return found, nil
 		}
@@ -152,7 +154,7 @@ func startManager(ctx context.Context, dir, address string) (r app.Running, err 
 func awaitOtherManager(ctx context.Context, dir string) bool {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	return wait.Until(ctx, "another manager to start", managerPollInterval, func(context.Context) (bool, error) {
+	return wait.Until(ctx, "another manager to start", pollInterval, func(context.Context) (bool, error) {
 		_, found := app.FindRunning(dir)
 		return found, nil
 	}) == nil
@@ -163,7 +165,7 @@ func createManagerLog(dir string) (*os.File, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
-	file := filepath.Join(dir, managerLogFile)
+	file := filepath.Join(dir, logFile)
 	if err := os.Rename(file, file+".old"); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
@@ -185,15 +187,15 @@ func managerEnv(env []string) []string {
 }
 
 // reportFailedStart prints the end of the log, which has the manager's error and hint, and returns the manager's exit code.
-func (env Env) reportFailedStart(dir string, exit *exec.ExitError) error {
-	file := filepath.Join(dir, managerLogFile)
+func reportFailedStart(t *term.Terminal, dir string, exit *exec.ExitError) error {
+	file := filepath.Join(dir, logFile)
 	text, err := os.ReadFile(file)
 	if err != nil || len(text) == 0 {
 		return fmt.Errorf("the manager in %s did not start: %w", dir, exit)
 	}
 
 	lines := strings.Split(strings.TrimSpace(string(text)), "\n")
-	env.Notef("The manager did not start. Its log, %s, ends with:", file)
-	env.Notef("%s", term.StripControlChars(strings.Join(lines[max(0, len(lines)-10):], "\n")))
+	t.Notef("The manager did not start. Its log, %s, ends with:", file)
+	t.Notef("%s", term.StripControlChars(strings.Join(lines[max(0, len(lines)-10):], "\n")))
 	return term.ExitStatus(max(1, exit.ExitCode()))
 }

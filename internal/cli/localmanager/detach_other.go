@@ -1,6 +1,6 @@
 //go:build !unix
 
-package up
+package localmanager
 
 import "os/exec"
 
