@@ -28,7 +28,7 @@ func TestDownUndoesUpAndUpWorksAgain(t *testing.T) {
 	u.expect("talos-manager orphan list", 0, "server rented cx33 8.99 EUR")
 
 	// One approval covers servers and record. The command has ended by then, and the manager is killed.
-	u.expect("talos-manager up prod --type cpx32 --location fsn1 --count 1 --yes", 0, "control planes prod-control-plane-2")
+	u.expect("talos-manager up prod --type cpx32 --location fsn1 --count 1 --yes", 0, "control plane prod-control-plane-2")
 	u.expect("talos-manager approval enable prod && talos-manager down prod --yes </dev/null", 11)
 	u.expect("talos-manager down prod --keep-record --yes </dev/null", 5, "with its record")
 	u.expect("talos-manager operation approve $(talos-manager operation list --state asking -o json | jq -r '.items[0].id') "+

@@ -19,16 +19,13 @@ const examplesDir = "../../examples"
 // TestExamples runs each example's README on its own files, and checks the simulated nodes.
 func TestExamples(t *testing.T) {
 	t.Parallel()
-	t.Run("cloud and ci", func(t *testing.T) {
-		u := startNewUser(t)
-		testCloudExample(u)
-		testCIExample(u)
-	})
+	t.Run("cloud", testCloudExample)
 	t.Run("bare-metal", testBareMetalExample)
-	t.Run("production", testProductionExample)
+	t.Run("production and ci", testProductionExample)
 }
 
-func testCloudExample(u *newUser) {
+func testCloudExample(t *testing.T) {
+	u := startNewUser(t)
 	u.expect("export HCLOUD_TOKEN="+u.lab.token, 0)
 	u.copyExample("cloud")
 	u.runExample("cloud")
@@ -40,7 +37,7 @@ func testCloudExample(u *newUser) {
 	u.expect("talos-manager plan -f fleet --exit-code", 0)
 }
 
-// testCIExample proposes and merges a patch for the three workers of the Cloud example.
+// testCIExample proposes and merges a patch for the two workers of the production example.
 func testCIExample(u *newUser) {
 	u.copyExample("ci")
 	tokens := slices.Compact(regexp.MustCompile(`tm_[\w-]{20,}`).FindAllString(u.runExample("ci"), -1))
@@ -62,7 +59,7 @@ func testCIExample(u *newUser) {
 	}
 	u.expectNodesWithConfig(0, setting)
 	u.runJob(workflow, "apply")
-	u.expectNodesWithConfig(3, setting)
+	u.expectNodesWithConfig(2, setting)
 	u.runJob(workflow, "apply") // a merge that changes nothing must also pass
 }
 

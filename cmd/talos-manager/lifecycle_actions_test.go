@@ -50,11 +50,11 @@ func diskAnswer(m *world.Machine) []string {
 }
 
 func (c *clusterModel) upInCloud(count int, flags ...string) {
-	c.allow(1, c.name+"-control-plane-*", bought)
+	c.allow(1, c.planePattern(), bought)
 	if count < 3 {
 		c.allow(count-1, c.name+"-worker-*", bought)
 	} else {
-		c.allow(count-1, c.name+"-control-plane-*", bought)
+		c.allow(count-1, c.planePattern(), bought)
 	}
 	c.up(count, append(flags, "--type", serverType, "--location", "fsn1", "--count", fmt.Sprint(count))...)
 
@@ -71,8 +71,8 @@ func (c *clusterModel) up(size int, flags ...string) {
 		if c.hasOwnCNI() {
 			status = "NotReady"
 		}
-		if strings.Count(out, " "+status+" ") != size || strings.Count(out, "\n") != size {
-			return fmt.Errorf("kubectl does not show %d %s nodes:\n%s", size, status, out)
+		if want := size + c.poolSize; strings.Count(out, " "+status+" ") != want || strings.Count(out, "\n") != want {
+			return fmt.Errorf("kubectl does not show %d %s nodes:\n%s", want, status, out)
 		}
 		return c.verifySize()
 	}, append([]string{"up", c.name, "--yes"}, flags...)...)

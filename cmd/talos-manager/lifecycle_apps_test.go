@@ -66,7 +66,7 @@ func (a *applications) step(name string, run func()) {
 func (a *applications) deploy() {
 	manifests, err := filepath.Abs("testdata/applications.yaml")
 	a.must(err)
-	for _, m := range a.machines(a.name + "-control-plane-*") {
+	for _, m := range a.machines(a.planePattern()) {
 		a.createLocalVolume("queue", m)
 	}
 	a.kubectl("apply", "--server-side", "--validate=false", "-f", manifests)

@@ -68,7 +68,7 @@ func startLifecycle(lab *lab, seed uint64, replay string) *lifecycle {
 	}
 	l.sim.Cloud.AddLoadBalancer(l.token, "api", l.sim.Cloud.AddNetwork(l.token, "lan", "eu-central"), 6443)
 	l.sim.Robot.AddVSwitch(l.login.User, "racks", 4000)
-	l.seen = map[string]bool{}
+	l.seen, l.agreedCents = map[string]bool{}, map[string]int{serverType: 1999}
 	l.watchFirewalls()
 
 	key, err := age.GenerateX25519Identity()

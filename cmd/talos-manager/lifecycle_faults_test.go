@@ -198,12 +198,19 @@ func (c *clusterModel) abandonOrder() {
 
 // orderSoldOut runs a command with a type that is sold out until the command has failed.
 func (l *lifecycle) orderSoldOut(command ...string) {
-	const scarce = "cx23"
-	l.note("%s is sold out for the next command", scarce)
-	l.sim.Cloud.SetStock(scarce, pick(l.rand, hetzner.SoldOut, hetzner.SecretlySoldOut))
-	out, code := l.start(binaryPath(l.t), append(command, "--type", scarce, "--location", "fsn1", "--yes")...)()
+	stock := pick(l.rand, hetzner.SoldOut, hetzner.SecretlySoldOut)
+	l.whileSoldOut(stock, append(command, "--type", scarceType, "--location", "fsn1", "--yes")...)
+}
+
+const scarceType = "cx23"
+
+// whileSoldOut runs a command that must fail for lack of scarceType.
+func (l *lifecycle) whileSoldOut(stock hetzner.Stock, command ...string) {
+	l.note("%s is sold out for the next command", scarceType)
+	l.sim.Cloud.SetStock(scarceType, stock)
+	out, code := l.start(binaryPath(l.t), command...)()
 	if code == 0 || !strings.Contains(out, "sold out") {
 		l.t.Fatalf("the order exited with %d, want a failure that says sold out:\n%s", code, out)
 	}
-	l.sim.Cloud.SetStock(scarce, hetzner.InStock)
+	l.sim.Cloud.SetStock(scarceType, hetzner.InStock)
 }

@@ -17,10 +17,11 @@ import (
 
 // oracle tracks what happens to servers in the simulator, and what the user has consented to in this step.
 type oracle struct {
-	consents  []consent
-	seen      map[string]bool           // purchases and deletions that had consent
-	volumes   map[*world.Machine]string // the GUID of each node's EPHEMERAL partition, which every wipe changes
-	resources map[string]cloudResource  // at the last check
+	consents    []consent
+	agreedCents map[string]int            // the monthly price of each type that the user has agreed to, with an address
+	seen        map[string]bool           // purchases and deletions that had consent
+	volumes     map[*world.Machine]string // the GUID of each node's EPHEMERAL partition, which every wipe changes
+	resources   map[string]cloudResource  // at the last check
 }
 
 // A harm needs the user's consent.
@@ -38,11 +39,8 @@ type consent struct {
 	pattern string
 }
 
-// The only type that the user agrees to, and its monthly price with an address.
-const (
-	serverType  = "cpx22"
-	agreedCents = 1999
-)
+// serverType is the type that the user agrees to from the start.
+const serverType = "cpx22"
 
 // allow consents to harms to n servers each, until the step ends.
 func (o *oracle) allow(n int, pattern string, harms ...harm) {
@@ -95,7 +93,7 @@ func (l *lifecycle) checkConsent() {
 		}
 	}
 	for _, e := range l.sim.Cloud.Ledger(l.token) {
-		if e.Type != serverType || e.MonthlyCents > agreedCents {
+		if e.MonthlyCents > l.agreedCents[e.Type] {
 			l.t.Fatalf("the manager bought %s as a %s for %d cents a month", e.Name, e.Type, e.MonthlyCents)
 		}
 		once(bought, e)

@@ -98,7 +98,7 @@ func (c *clusterModel) deployApp() {
 
 func (c *clusterModel) powerOffEachControlPlane() {
 	const healthCheck = time.Minute // Hetzner notices within this time that a target is down, or back
-	for _, m := range c.machines(c.name + "-control-plane-*") {
+	for _, m := range c.machines(c.planePattern()) {
 		c.powerOff(m)
 		c.linger(healthCheck)
 		for range c.size {

@@ -37,6 +37,10 @@ var actions = []action[*clusterModel]{
 	{"up", 12, (*clusterModel).isDown, (*clusterModel).upAtRandom},
 	{"up with its own CNI", 5, (*clusterModel).hasNoRecord, (*clusterModel).upWithOwnCNI},
 	{"up for production", 20, (*clusterModel).canUpForProduction, (*clusterModel).upForProductionAtRandom},
+	{"up from a file", 10, (*clusterModel).canUpForProduction, (*clusterModel).upFromFile},
+	{"grow the control planes", 4, (*clusterModel).canGrowControlPlanes, (*clusterModel).growControlPlanes},
+	{"repair a control plane", 4, (*clusterModel).canChangeControlPlanes, (*clusterModel).repairControlPlane},
+	{"retype the control planes", 4, (*clusterModel).canChangeControlPlanes, (*clusterModel).retypeControlPlanes},
 	{"create a load balancer", 4, (*clusterModel).lacksLoadBalancer, (*clusterModel).createLoadBalancer},
 	{"deploy an application", 8, (*clusterModel).canDeployApp, (*clusterModel).deployApp},
 	{"install an add-on", 3, (*clusterModel).lacksMetrics, (*clusterModel).installAddon},
@@ -73,7 +77,7 @@ var actions = []action[*clusterModel]{
 	{"sold out", 1, (*clusterModel).isUp, (*clusterModel).abandonOrder},
 }
 
-// lifecycleRuns are the fixed runs. CI has three; the others run nightly.
+// lifecycleRuns are the fixed runs. CI has four; the others run nightly.
 var lifecycleRuns = []struct {
 	name string
 	need tier.Need
@@ -81,6 +85,7 @@ var lifecycleRuns = []struct {
 }{
 	{"scenario", tier.Lifecycle, runScenario},
 	{"production", tier.Lifecycle, runProductionScenario},
+	{"files", tier.Lifecycle, runFilesScenario},
 	{"applications", tier.Lifecycle, runApplicationsScenario},
 	{"usage", tier.Nightly, runUsageScenario},
 	{"slow", tier.Nightly, runSlowNodesScenario},

@@ -118,7 +118,7 @@ func (c *clusterModel) runOutOfCapacity() {
 
 	out := c.awaitCapacityWarning("out of capacity", true)
 	remedy := strings.Fields(regexp.MustCompile(`pool scale .*`).FindString(out))
-	if price := fmt.Sprint(agreedCents / 100.0); len(remedy) == 0 || !strings.Contains(out, price) {
+	if price := fmt.Sprint(float64(c.agreedCents[serverType]) / 100); len(remedy) == 0 || !strings.Contains(out, price) {
 		c.t.Fatalf("the warning lacks a remedy, or its price of %s:\n%s", price, out)
 	}
 	c.allow(1, c.poolPattern(), bought)

@@ -20,7 +20,7 @@ func testProductionExample(t *testing.T) {
 	u := startNewUser(t)
 	u.expect("export HCLOUD_TOKEN="+u.lab.token, 0)
 	u.copyExample("production")
-	u.reply("Store the Hetzner API token", "y", "Create 5 servers and a load balancer", "y")
+	u.reply("Store the Hetzner API token", "y", "per month", "y")
 	screen := u.runExample("production")
 	if !strings.Contains(screen, "add-ons are ready") || strings.Contains(screen, u.lab.token) {
 		t.Errorf("the add-ons are not ready, or the token is shown:\n%s", screen)
@@ -33,6 +33,7 @@ func testProductionExample(t *testing.T) {
 
 	u.expect("talos-manager up prod --type cpx32 --location fsn1 --count 5 --production --yes", 0, "is healthy: 5 nodes")
 	u.expectOrdered(5)
+	testCIExample(u)
 
 	u.lab.sim.AddDedicated(u.lab.login.User, "outside")
 	u.expect("unset HCLOUD_TOKEN; echo "+u.lab.login.Password+
@@ -59,7 +60,7 @@ func TestUpChecksItsSetupBeforeItStoresOrBuysAnything(t *testing.T) {
 	u.expect(production+" --patch 'machine: {sysctl: {}}'", 3, "patch-1", "sysctl")
 	u.expect(production+" --addons ingress", 3, `unknown add-on "ingress"`)
 	u.expect(production+" --count 2 --create-network=false --dry-run", 0, "not highly available", "--port nodeports")
-	u.expect(up+" --yes --dry-run", 0, "This adds 107.97 EUR net", "add --schedule-on-control-planes.")
+	u.expect(up+" --yes --dry-run", 0, "Total: 107.97 EUR net", "add --schedule-on-control-planes.")
 	u.expect("talos-manager up prod --servers all --production", 2, "only with new Cloud servers")
 	u.expect(": >empty.yaml; "+production+" --patch @empty.yaml", 2, "empty.yaml is empty")
 	u.lab.sim.Charts.SetFault(chartrepo.Unavailable)

@@ -12,12 +12,12 @@ func TestUpRefillsTheControlPlanesOfAProductionCluster(t *testing.T) {
 	u.expect("export HCLOUD_TOKEN="+u.lab.token+"; "+up, 0)
 
 	u.expect("talos-manager server destroy prod-control-plane-3 --yes --wait", 0)
-	if out := u.expect(up+" --dry-run", 0, "1 × cpx32 in hel1"); strings.Contains(out, "has no worker") {
+	if out := u.expect(up+" --dry-run", 0, "prod-control-plane-4 cpx32 in hel1"); strings.Contains(out, "has no worker") {
 		t.Errorf("up warns although the control planes accept pods:\n%s", out)
 	}
 	u.expect("talos-manager server destroy prod-control-plane-2 --yes --wait", 0)
 	u.expect("talos-manager backup create before.db", 0)
-	u.expect(up, 0, "control planes prod-control-plane-4, prod-control-plane-5", "is healthy: 3 nodes")
+	u.expect(up, 0, "control plane prod-control-plane-4", "control plane prod-control-plane-5", "is healthy: 3 nodes")
 	u.expect("talos-manager server list --cluster prod -o json", 0, "fsn1", "nbg1", "hel1")
 
 	u.killManager()

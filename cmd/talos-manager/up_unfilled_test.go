@@ -23,14 +23,14 @@ func TestUpOffersAChoiceAfterSoldOutAndAfterALimit(t *testing.T) {
 		destroy = "talos-manager server destroy prod-control-plane-2 --wait"
 	)
 	cloud.SetLimits(u.lab.token, hetzner.Limits{Servers: 2})
-	u.expect(up+"5 --yes", 10, "cancels 5 unfilled orders", "1 of 5 servers have joined", destroy+" && "+up+"2")
+	u.expect(up+"5 --yes", 10, "cancel worker prod-worker-2", "1 of 5 servers have joined", destroy+" && "+up+"2")
 	u.expectReadyNodes("prod-control-plane-1")
 	u.expect(up+"2 --yes", 6, "would have two control planes", destroy)
-	u.expect(destroy+" --yes && "+up+"2 --yes", 0, "cancels 3 unfilled orders", "is healthy: 2 nodes")
+	u.expect(destroy+" --yes && "+up+"2 --yes", 0, "cancel control plane prod-control-plane-3", "is healthy: 2 nodes")
 	u.expectReadyNodes("prod-control-plane-1", "prod-worker-1")
 
 	u.expect(up+"3 --yes", 10, "To stay at 2 servers: "+up+"2")
-	u.expect(up+"2", 0, "cancels 1 unfilled order", "is healthy: 2 nodes")
+	u.expect(up+"2", 0, "cancel worker prod-worker-2", "is healthy: 2 nodes")
 	u.expect("talos-manager order list | grep -c wanted", 1)
 	if all := cloud.Ledger(u.lab.token); len(all) != 3 {
 		t.Errorf("Hetzner has created %+v", all)

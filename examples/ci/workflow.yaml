@@ -41,7 +41,7 @@ jobs:
         with: {go-version-file: cli/go.mod, cache-dependency-path: cli/go.sum}
       - run: go install -C cli ./cmd/talos-manager
       - run: |
-          talos-manager apply -f fleet --yes --max-monthly 100
+          talos-manager apply -f fleet --yes --max-monthly 100 --wait --timeout 1h
           talos-manager cluster apply prod --yes --wait --timeout 1h
         env:
           TALOS_MANAGER_TOKEN: ${{ secrets.APPLY_TOKEN }}

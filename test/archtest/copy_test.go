@@ -26,7 +26,7 @@ var uncopiedFields = map[typePair]string{
 	{"client.AssignmentChange", "fleetfile.Server"}: "Force Modernise NextInstall Patch",
 	{"client.Cluster", "fleet.Cluster"}: "Authorities BalancerEndpoint BalancerState BootstrapServer BootstrappedAt Condition " +
 		"Config CreatedAt EndpointNote Firewall FormerAuthorities HasCauses KubernetesProgress NotTakenOver Schematic " +
-		"SchematicNote Servers TakenOver VSwitch Vitals WantedKubernetesVersion WantedTalosVersion",
+		"SchematicNote Servers Spec TakenOver VSwitch Vitals WantedKubernetesVersion WantedTalosVersion",
 	{"client.ClusterChange", "fleet.Cluster"}:       "Config NextInstall Schematic VSwitch Why",
 	{"client.ConfigContents", "fleet.Contents"}:     "Patches Variables",
 	{"client.Credentials", "client.NewAccount"}:     "",
@@ -42,7 +42,7 @@ var uncopiedFields = map[typePair]string{
 	{"client.PatchChange", "client.Patch"}:          "Base Draft Modernise NextInstall Place Why",
 	{"client.Policy", "fleet.Policy"}:               "Soak",
 	{"fleetfile.Patch", "fleet.Patch"}:              "Patch Secret",
-	{"fleetfile.Server", "fleet.Assignment"}:        "Account Address Architecture Cluster Config HostKey MonthlyPrice Name Patches Schematic Source Variables",
+	{"fleetfile.Server", "fleet.Assignment"}:        "Account Address Architecture Cluster Config HostKey Kind MonthlyPrice Name Patches Schematic Source Variables",
 }
 
 // field.Copy matches fields by name and kind, so the compiler does not notice a renamed or retyped field.

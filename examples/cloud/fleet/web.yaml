@@ -1,7 +1,6 @@
 # A node pool. The manager keeps it at this count, and replaces failed nodes.
-kind: WorkerGroup
+kind: NodePool
 name: prod/web
-account: cloud # see "talos-manager account list"
 type: cpx22
 locations: [fsn1]
 count: 2

@@ -247,7 +247,10 @@ func (u *upRun) payingAccount() string { return cmp.Or(u.flags.Cloud.Account, u.
 // dropUnwantedRetry keeps --yes alone from creating the servers of stopped orders. A running cluster goes on without them.
 func (u *upRun) dropUnwantedRetry(w *upWork) error {
 	missing := withoutServer(w.toRetry())
-	if !u.flags.Yes || u.flags.Cloud.isSet() || u.flags.Files != nil || len(missing) == 0 {
+	if u.flags.Files != nil { // they ask for these servers
+		missing = slices.DeleteFunc(missing, func(o client.Order) bool { return o.InPool || isControlPlaneOrder(o) })
+	}
+	if !u.flags.Yes || u.flags.Cloud.isSet() || len(missing) == 0 {
 		return nil
 	}
 	o := missing[0]
@@ -285,7 +288,10 @@ func (u *upRun) findOrderFailure(ctx context.Context, op client.Operation) error
 	if slices.ContainsFunc(left, func(o client.Order) bool { return !o.RetryAt.IsZero() }) {
 		e.Hint += " The manager checks again later."
 	}
-	if missing := withoutServer(left); len(missing) > 0 {
+	switch missing := withoutServer(left); {
+	case len(missing) > 0 && missing[0].InPool: // its pool would order it again
+		e.Hint += "\nTo choose another type, location or count, change its node pool: talos-manager pool list " + u.cluster.Name
+	case len(missing) > 0:
 		e.Hint += "\n" + dropOrderHint(missing[0])
 	}
 	return e

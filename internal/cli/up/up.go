@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -320,8 +321,12 @@ func (u *upRun) missingControlPlanes() error {
 	if has >= wanted {
 		return nil
 	}
+	hint := fleet.Advicef("to order what is missing: %s", clusterspec.Command(u.cluster.Name, "--wait"))
+	if clusterspec.IsValidCount(has) {
+		hint = fleet.Advicef("%s\nTo stay at %d: %s", hint, has, clusterspec.Command(u.cluster.Name, "--count", strconv.Itoa(has)))
+	}
 	return fleet.Errorf(fleet.Refused, "cluster %s is not healthy: it has %d of its %d control planes", u.cluster.Name, has, wanted).
-		WithHint("to order what is missing: %s", clusterspec.Command(u.cluster.Name, "--wait"))
+		WithHint("%s", hint)
 }
 
 func (u *upRun) commandForMoreServers(ctx context.Context, nodes int) string {

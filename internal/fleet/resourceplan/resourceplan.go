@@ -70,7 +70,13 @@ func Sum(rows []client.ResourceChange) (sum fleet.Price) {
 }
 
 // Added returns the monthly price of what a plan creates.
-func Added(p client.ResourcePlan) fleet.Price { return Sum(Rows(p, client.ActionCreate)) }
+func Added(p client.ResourcePlan) fleet.Price {
+	sum := Sum(Rows(p, client.ActionCreate))
+	if sum.Net == p.Consent.Monthly.Net { // its gross price is rounded once, not in each row
+		return fleet.Price(p.Consent.Monthly)
+	}
+	return sum
+}
 
 // Bought returns the monthly price of what the plans create, and of the successors of what they replace.
 func Bought(plans []client.ResourcePlan) fleet.Price {
@@ -86,7 +92,7 @@ func Sentences(p client.ResourcePlan) []string {
 	all := append([]string{p.Summary}, p.Notes...)
 	isBilled := func(row client.ResourceChange) bool { return fleet.IsAmount(row.Monthly.Net) }
 	if created := lists.Filter(Rows(p, client.ActionCreate), isBilled); len(created) > 0 {
-		all = append(all, fmt.Sprintf("It orders %d now, adding up to %s per month.", len(created), Sum(created)))
+		all = append(all, fmt.Sprintf("It orders %d now, adding up to %s per month.", len(created), Added(p)))
 	}
 	all = slices.Concat(all, lists.Map(p.Rows, sentence), p.Workloads, p.Warnings, []string{p.Consent.Approval})
 	return slices.DeleteFunc(all, func(text string) bool { return text == "" })

@@ -191,7 +191,7 @@ func TestMistakesAreNamedWithTheirLine(t *testing.T) {
 		{"name: a\ncluster: prod\n", "1: kind is missing"},
 		{"- kind: Server\n", "1: this is a list, not a document with a kind and a name"},
 		{"kind: Server\nname: ''\n", "1: name is missing in Server"},
-		{"kind: Cluster\nname: a\nendpoint:\nbackups: {keep: 2}\n", "1: endpoint is missing in Cluster a\n4: backups.to is missing in Cluster a"},
+		{"kind: Cluster\nname: a\nendpoint:\nbackups: {keep: 2}\n", "4: backups.to is missing in Cluster a"},
 		{cluster + "patches:\n- patch: {a: b}\n- name: p\n-\n", "5: patches[1].name is missing in Cluster a\n6: patches.p.patch is missing in Cluster a\n7: patches[3] is empty"},
 		{cluster + "privateMTU: hunter2\nconfig: [a]\n", "4: privateMTU must be an integer, not a string\n5: config must be a string, not a list"},
 		{cluster + "policy: {approve: maybe, windows: Sat}\n", "4: policy.approve must be true or false, not a string\n4: policy.windows must be a list, like [a, b], not a string"},
@@ -270,8 +270,8 @@ func TestMistakesAreNamedWithTheirLine(t *testing.T) {
 
 func TestAMissingFieldIsExplained(t *testing.T) {
 	for text, want := range map[string]string{
-		"{kind: Cluster, name: a}": "add endpoint: Kubernetes API endpoint, as https://HOST:6443",
-		"{kind: Account, name: a}": "add provider: hetzner_cloud or hetzner_robot or manual",
+		"{kind: Cluster, name: a, cloud: {}}": "add controlPlanes: the Cloud servers that run the control plane",
+		"{kind: Account, name: a}":            "add provider: hetzner_cloud or hetzner_robot or manual",
 	} {
 		if _, err := readString(text); fleet.HintOf(err) != want {
 			t.Errorf("%s: the hint is %q", text, fleet.HintOf(err))

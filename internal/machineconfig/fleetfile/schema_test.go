@@ -175,6 +175,10 @@ func referencePage() []byte {
 	escape := strings.NewReplacer("|", `\|`, "*", `\*`, "<", `\<`, "$", `\$`).Replace
 	for _, kind := range append(root.Properties["kind"].Enum, "Patch") {
 		s := root.Definitions[kind]
+		if released, isAlias := kindAliases[kind]; isAlias {
+			page = fmt.Appendf(page, "\n## %s\n\nAnother name for [%s](#%s).\n", kind, released, strings.ToLower(released))
+			continue
+		}
 		page = fmt.Appendf(page, "\n## %s\n\n%s\n\n| Field | Type | Description |\n|---|---|---|\n", kind, s.Description)
 		walkSchema(s, "", func(path string, field *jsonSchema, required bool) {
 			name, meaning := "`"+path+"`", escape(field.Description)

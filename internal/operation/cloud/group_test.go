@@ -214,8 +214,9 @@ func TestAMemberThatIsTakenOverIsNoLongerSaidToStay(t *testing.T) {
 		l.set(groupOf(1, "old"))
 		l.must(l.Orphans.Adopt(ctx, "ada", "cloud", l.Server(t, "old").ProviderID, client.LeftoverConsent{Name: "old"}))
 		plan, err := l.Pools.Preview(ctx, "prod", "", client.WorkerGroupChange{Count: new(0)})
-		if text := strings.Join(plan.Does, " "); !strings.Contains(text, "old (ready) will be deleted") || len(l.group().Members) != 1 {
-			t.Errorf("the plan says %q of %+v, %v", text, l.group(), err)
+		l.must(nil, err)
+		if !slices.Equal(plan.Plan.Consent.Delete, []string{"old"}) || len(l.group().Members) != 1 {
+			t.Errorf("the plan is %+v for %+v", plan.Plan, l.group())
 		}
 	})
 }

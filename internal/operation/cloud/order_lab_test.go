@@ -156,16 +156,16 @@ func (s *shop) checkLedger() {
 
 // hookedDriver calls create in place of CreateServer.
 type hookedDriver struct {
-	provider.CloudDriver
+	provider.ResourceDriver
 	create func(send func() (provider.Server, error)) (provider.Server, error)
 }
 
 func (d hookedDriver) CreateServer(ctx context.Context, n provider.NewServer) (provider.Server, error) {
-	return d.create(func() (provider.Server, error) { return d.CloudDriver.CreateServer(context.WithoutCancel(ctx), n) })
+	return d.create(func() (provider.Server, error) { return d.ResourceDriver.CreateServer(context.WithoutCancel(ctx), n) })
 }
 
 func (s *shop) hookCreate(create func(send func() (provider.Server, error)) (provider.Server, error)) {
-	s.WrapDriver = func(d provider.Driver) provider.Driver { return hookedDriver{d.(provider.CloudDriver), create} }
+	s.WrapDriver = func(d provider.Driver) provider.Driver { return hookedDriver{d.(provider.ResourceDriver), create} }
 }
 
 // holdFirstCreate makes the first order time out on its way to Hetzner. The channel gets a function that makes it arrive.

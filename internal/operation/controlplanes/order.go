@@ -1,7 +1,6 @@
 package controlplanes
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -65,7 +64,10 @@ func (ch *Changer) storeOrders(
 		return err
 	}
 	// After a restore, the servers of these orders may exist without a record.
-	if err := cmp.Or(ch.Servers.CheckNotStale(ctx, run, w.AccountID), project.CheckAllKnown(ctx, ch.Now())); err != nil {
+	if err := ch.Servers.CheckNotStale(ctx, run, w.AccountID); err != nil {
+		return err
+	}
+	if err := project.CheckAllKnown(ctx, ch.Now()); err != nil {
 		return err
 	}
 

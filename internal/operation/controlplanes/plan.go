@@ -199,7 +199,10 @@ func (ch *Changer) planRemovals(ctx context.Context, p *Plan, servers []fleet.Se
 	for _, m := range leaving {
 		s := byID[m.ID]
 		own, err := ch.Servers.OwnershipOf(ctx, s)
-		if err := cmp.Or(err, own.CheckUnprotected()); err != nil {
+		if err != nil {
+			return err
+		}
+		if err := own.CheckUnprotected(); err != nil {
 			return err
 		}
 		stop.Gone = append(stop.Gone, cmp.Or(s.Hostname(), m.Name))

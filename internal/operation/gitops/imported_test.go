@@ -84,7 +84,7 @@ func (c foreignCluster) files(t *testing.T) map[string]string {
 	const endpoint, kubernetes = "https://k8s.example.org:6443", "v1.34.1"
 	encode := func(v any) string { return string(ok(json.Marshal(v))(t)) }
 	bundle := string(ok(managetest.Secrets())(t))
-	stateSecrets := json.RawMessage(ok(os.ReadFile("../machineconfig/fleetfile/foreign/testdata/terraform/machine_secrets.json"))(t))
+	stateSecrets := json.RawMessage(ok(os.ReadFile("../../machineconfig/fleetfile/foreign/testdata/terraform/machine_secrets.json"))(t))
 	texts := map[string]string{"talsecret.yaml": bundle, "secrets.yaml": bundle}
 
 	var talhelper, topf, omniPatches, resources []m

@@ -141,17 +141,25 @@ func (a *applier) planRecords() {
 // fingerprint identifies what a user saw in the plan. It leaves out the diffs of machine configs, whose secrets are masked
 // with a key of this process. The revisions of their layers stand for them.
 func (a *applier) fingerprint(changes []client.RecordChange) string {
-	nodes := map[string][]string{}
+	revisions := map[string][]string{}
 	for _, g := range a.plan.MachineConfigs.Groups {
 		for _, planned := range g.Servers {
-			if s := a.before.servers[planned.ID]; planned.IsNode {
-				nodes[s.ID] = a.before.revisionsOf(s)
+			switch s := a.before.servers[planned.ID]; {
+			case planned.IsNode:
+				revisions[s.ID] = append(a.before.sharedRevisionsOf(s), a.before.Layer(fleet.ScopeServer, s.ID).Revision)
+			case s.Assignment.Assigned(): // ordered servers come and go while the user reads
+				revisions[s.Assignment.ClusterID+string(s.Assignment.Role)+s.Assignment.ConfigID] = a.before.sharedRevisionsOf(s)
 			}
+		}
+	}
+	for _, c := range changes {
+		if config, err := a.before.FindConfig(c.Name); err == nil && c.Kind == kindConfig {
+			revisions[config.ID] = []string{a.before.Layer(fleet.ScopeConfig, config.ID).Revision}
 		}
 	}
 	rows := lists.Map(a.plan.Plans, func(p client.ResourcePlan) []client.ResourceChange { return p.Rows })
 	sum := sha256.New()
-	_ = json.NewEncoder(sum).Encode([]any{changes, nodes, rows}) // plain data always encodes
+	_ = json.NewEncoder(sum).Encode([]any{changes, revisions, rows}) // plain data always encodes
 	for _, edit := range a.addonEdits {
 		fmt.Fprint(sum, edit.Fingerprint())
 	}
@@ -181,14 +189,13 @@ func toFileProblems(problems fleetfile.Problems) (out []client.FileProblem) {
 	return out
 }
 
-// revisionsOf identifies the records from which the machine config of a node is rendered.
-func (st *fleetState) revisionsOf(s fleet.Server) []string {
+// sharedRevisionsOf identifies the records from which a server's machine config is rendered, besides its own.
+func (st *fleetState) sharedRevisionsOf(s fleet.Server) []string {
 	c := st.Clusters[s.Assignment.ClusterID]
 	return []string{
 		c.Endpoint, c.TalosVersion, c.KubernetesVersion, c.ConfigForm, cmp.Or(s.Assignment.SchematicID, c.SchematicID),
 		st.Layer(fleet.ScopeConfig, cmp.Or(s.Assignment.ConfigID, c.ConfigID)).Revision,
 		st.Layer(fleet.ScopeCluster, c.ID).Revision,
 		st.Layer(fleet.ScopeRole, fleet.RoleOwnerID(c.ID, s.Assignment.Role)).Revision,
-		st.Layer(fleet.ScopeServer, s.ID).Revision,
 	}
 }

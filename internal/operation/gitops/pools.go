@@ -59,7 +59,10 @@ func (a *applier) stageGroup(ctx context.Context, doc fleetfile.WorkerGroup) (id
 	}
 	old, exists := findIn(a.before.groups, func(g fleet.WorkerGroup) bool { return g.ClusterID == clusterID && g.Name == name })
 	account, err := a.cloudAccount(doc.Account, cmp.Or(old.AccountID, a.after.specs[clusterID].AccountID))
-	if err := cmp.Or(err, nodepool.CheckSameAccount(old, account)); err != nil {
+	if err == nil {
+		err = nodepool.CheckSameAccount(old, account)
+	}
+	if err != nil {
 		return "", fleetfile.AtField("account", err)
 	}
 

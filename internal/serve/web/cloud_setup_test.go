@@ -20,7 +20,7 @@ func TestANewCloudClusterGetsTheProductionSetupAfterTokenConsent(t *testing.T) {
 	l.addAccounts(t)
 	fill := url.Values{"type": {"cpx32"}, "workers": {"0"}}
 	p := l.submit(t, l.get(t, createPath, http.StatusOK), createPath, fill, http.StatusOK)
-	p.assertText(t, "Private network", "API load balancer", "hccm, hcloud-csi, metrics-server", "Store the Hetzner API token")
+	p.assertText(t, "Create prod Network", "Create prod-api Load balancer", "hccm, hcloud-csi, metrics-server", "Store the Hetzner API token")
 	p.assertNoText(t, "107.97") // the servers alone
 
 	p = l.submit(t, p, createPath, nil, http.StatusOK)

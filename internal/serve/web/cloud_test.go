@@ -11,6 +11,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage/managetest"
 	"github.com/talos-manager/talos-manager/internal/simulator/hetzner"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -58,7 +59,7 @@ func TestOneYesMakesAClusterOfNewServersAtTheSumThatWasShown(t *testing.T) {
 	run := l.submit(t, p, createPath, nil, http.StatusOK)
 	run.assertText(t, "shop-control-plane-1", "Ordering cpx32 in fsn1")
 	l.assertFirewall(t, "shop", fleet.FirewallSettings{On: true})
-	l.get(t, "/clusters/shop", http.StatusOK).assertText(t, "5 open orders")
+	l.get(t, "/clusters/shop", http.StatusOK).assertText(t, "3 open orders", "Node pool worker", "2 ordered")
 
 	p = l.submit(t, l.get(t, createPath, http.StatusOK), createPath, oneValue("type", "cpx32"), http.StatusOK)
 	l.submit(t, p, createPath, nil, http.StatusOK)
@@ -108,7 +109,7 @@ func TestAGroupChangesOnlyAsItsPreviewShowed(t *testing.T) {
 	p = l.submit(t, p, form, url.Values{"type": {"cpx32"}, "count": {"101"}, "add": {worker.ID}}, http.StatusUnprocessableEntity)
 	p.assertFieldError(t, "group-count", "0 to 100")
 	p = l.submit(t, p, form, oneValue("count", "1"), http.StatusOK)
-	p.assertText(t, "worker-1 joins the pool", "Run 1 worker for up to 35.99")
+	p.assertText(t, "Adopt worker-1", "Run 1 worker for up to 35.99")
 	l.sim.Cloud.SetPrice("cpx32", 3950)
 	p = l.submit(t, p, form, nil, http.StatusOK)
 	p.assertText(t, "Nothing was saved", "Run 1 worker for up to 40.00")
@@ -124,7 +125,7 @@ func TestAGroupChangesOnlyAsItsPreviewShowed(t *testing.T) {
 	p = l.get(t, change, http.StatusOK)
 	p.assertNoText(t, "Current monthly prices")
 	p = l.submit(t, p, form, oneValue("count", "1"), http.StatusOK)
-	p.assertText(t, "worker-2 is wiped and detached from the cluster", "Remove 1 worker")
+	p.assertText(t, "Wipe worker-2", "Remove 1 worker")
 	p = l.submit(t, p, form, oneValue("confirm", "yes"), http.StatusUnprocessableEntity)
 	p.assertFieldError(t, "group-confirm", "confirmation required")
 	l.submit(t, p, form, oneValue("confirm", "prod"), http.StatusOK).assertText(t, "1 of 1, 1 leaving")
@@ -138,14 +139,15 @@ func TestPagesFollowServersFromTheirOrderToTheirDeletion(t *testing.T) {
 	}}}
 	l.nodes.StartEngine(t, workflow.Options{})
 	l.sim.Cloud.SetLimits(cloudToken, hetzner.Limits{Servers: 3})
-	p := l.submit(t, l.get(t, createPath, http.StatusOK), createPath, oneValue("workers", "2"), http.StatusOK)
-	run := l.submit(t, p, createPath, nil, http.StatusOK)
-	l.nodes.WantFailure(t, orderID(run), "1 of 2", "")
-	run = l.get(t, run.path, http.StatusOK)
+	outsidePools := client.NewServers{Cluster: "prod", Type: "cx33", Locations: []string{"fsn1"}, Workers: 2}
+	outsidePools.Agreed = managetest.OK(l.nodes.Cloud.Quote(t.Context(), outsidePools))(t).Monthly
+	id := managetest.OK(l.nodes.Cloud.Create(t.Context(), "admin", outsidePools))(t).Operation.ID
+	l.nodes.WantFailure(t, id, "1 of 2", "")
+	run := l.get(t, "/operations/"+id, http.StatusOK)
 	run.assertText(t, "1 of 2 done", "prod-worker-1", "prod-worker-2", "limit")
 	orders := l.get(t, run.linkWithText(t, "View orders"), http.StatusOK)
-	p = l.submit(t, l.get(t, orders.linkWithText(t, "Replace…"), http.StatusOK), createPath, oneValue("type", "cpx22"), http.StatusOK)
-	p.assertText(t, "This cancels 1 unfilled order: prod-worker-2", "1 server, 2 shared vCPUs", "This takes about")
+	p := l.submit(t, l.get(t, orders.linkWithText(t, "Replace…"), http.StatusOK), createPath, oneValue("type", "cpx22"), http.StatusOK)
+	p.assertText(t, "Cancel prod-worker-2", "1 server, 2 shared vCPUs", "This takes about")
 	l.submit(t, orders, orders.actionEndingIn(t, "/drop"), nil, http.StatusOK).assertText(t, "No open orders")
 
 	p = l.get(t, "/servers/prod-worker-1", http.StatusOK)

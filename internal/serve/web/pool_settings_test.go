@@ -58,6 +58,6 @@ func TestEditingLabelsBuysNoSuccessorForADetachedMember(t *testing.T) {
 
 	form := "/clusters/" + pool.ClusterID + "/workers"
 	p := l.get(t, form, http.StatusOK)
-	l.submit(t, p, form, nil, http.StatusOK).assertText(t, "It orders 1")
-	l.submit(t, p, form, oneValue("labels", "tier=db"), http.StatusOK).assertNoText(t, "It orders")
+	l.submit(t, p, form, nil, http.StatusOK).assertText(t, "Create prod-worker-1")
+	l.submit(t, p, form, oneValue("labels", "tier=db"), http.StatusOK).assertNoText(t, "Create prod-worker")
 }

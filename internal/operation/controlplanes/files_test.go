@@ -1,0 +1,158 @@
+package controlplanes_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage/managetest"
+	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
+	"github.com/talos-manager/talos-manager/internal/remote/provider"
+)
+
+func (l *lab) export() string {
+	l.t.Helper()
+	return managetest.OK(l.Files.Export(l.t.Context(), "test", client.ExportRequest{}))(l.t).Fleet
+}
+
+func (l *lab) wantEmptyPlan(text string) {
+	l.t.Helper()
+	if p := l.plan(text); len(p.Changes)+len(p.Plans)+len(p.Warnings) > 0 {
+		l.t.Errorf("got the changes %+v, the plans %+v and the warnings %+v for:\n%s", p.Changes, p.Plans, p.Warnings, text)
+	}
+}
+
+// wantRefusedAt checks that the files have a refusal at the line that contains text.
+func (l *lab) wantRefusedAt(r client.FleetFiles, text string) {
+	l.t.Helper()
+	lines := strings.Split(r.Files[0].Text, "\n")
+	p := managetest.OK(l.Files.Plan(l.t.Context(), r))(l.t)
+	if !slices.ContainsFunc(p.Refusals, func(p client.FileProblem) bool { return p.Line > 0 && strings.Contains(lines[p.Line-1], text) }) {
+		l.t.Errorf("got the refusals %+v, want one at %q in:\n%s", p.Refusals, text, r.Files[0].Text)
+	}
+	r.Monthly = "9999"
+	if _, err := l.Files.Apply(l.t.Context(), "test", r); err == nil {
+		l.t.Errorf("the files were applied despite %q", text)
+	}
+}
+
+func TestMistakesAreRefusedAtTheirLineBeforeAnythingIsBought(t *testing.T) {
+	const valid = `kind: Cluster
+name: prod
+cloud:
+  account: cloud
+  controlPlanes:
+    type: cpx22
+    locations: [fsn1]
+    count: 3
+addons:
+  - {name: metrics-server}
+---
+kind: NodePool
+name: prod/web
+type: cpx32
+locations: [nbg1]
+count: 2
+`
+	inLab(t, func(t *testing.T, l *lab) {
+		if _, err := l.Files.Apply(t.Context(), "test", files(valid)); fleet.KindOf(err) != fleet.Refused {
+			t.Errorf("without consent to the cost, the apply returned %v", err)
+		}
+		for old, wrong := range map[string]string{
+			"account: cloud": "account: clod", "cpx22": "cpx23", "fsn1": "fsn9", "count: 3": "count: 4",
+			"cpx32": "cpx33", "nbg1": "nbg9", "count: 2": "count: -1", "{name: metrics-server}": "{name: metrics-server, version: 0.0.9}",
+		} {
+			l.wantRefusedAt(files(strings.Replace(valid, old, wrong, 1)), wrong)
+		}
+		l.wantLedger()
+	})
+}
+
+func TestAnExportStaysValidThroughARepairAndCanBeCopied(t *testing.T) {
+	inCluster(t, 3, func(t *testing.T, l *lab) {
+		export := l.export()
+		l.wantEmptyPlan(export)
+		l.wantEmptyPlan(clusterFile("cpx22", 3))
+
+		l.deleteAtHetzner("1")
+		l.applyAndWait(export)
+		l.wantMembers("2", "3", "4")
+		l.wantEmptyPlan(export)
+		if now := l.export(); now != export {
+			t.Errorf("the export changed from\n%s\nto\n%s", export, now)
+		}
+
+		prod := l.ClusterRecord(t)
+		copied := strings.Replace(clusterFile("cpx22", 1), "prod", "stage", 1)
+		l.wantRefusedAt(files(copied+"secrets: |\n  "+strings.ReplaceAll(string(prod.Secrets), "\n", "\n  ")), "secrets:")
+		l.wantRefusedAt(files(copied+"endpoint: "+prod.Endpoint), "endpoint:")
+		l.applyAndWait(copied)
+		stage := managetest.OK(l.Store.Cluster(t.Context(), "stage"))(t)
+		if slices.Equal(stage.Secrets, prod.Secrets) || stage.Endpoint == prod.Endpoint || stage.CloudNetwork != "stage" {
+			t.Errorf("the copy has the endpoint %s and the network %s, or the same secrets", stage.Endpoint, stage.CloudNetwork)
+		}
+		l.wantMembers("2", "3", "4")
+	})
+}
+
+func TestFilesDeleteNothingByOmission(t *testing.T) {
+	inCluster(t, 1, func(t *testing.T, l *lab) {
+		before := l.ClusterRecord(t)
+		for _, text := range []string{
+			"{kind: Cluster, name: prod}", strings.ReplaceAll(clusterFile("cpx22", 1), "true", "false"), clusterFile("cpx22", 1),
+		} {
+			l.applyAndWait(text)
+			c := l.ClusterRecord(t)
+			if c.Endpoint != before.Endpoint || c.LoadBalancer != before.LoadBalancer || c.CloudNetwork != before.CloudNetwork {
+				t.Fatalf("after\n%s\nthe cluster has %q, %q and %q", text, c.Endpoint, c.LoadBalancer, c.CloudNetwork)
+			}
+			if diff := l.ConfigDiff(t); diff != "" {
+				t.Fatalf("after\n%s\nthe nodes differ in %s", text, diff)
+			}
+		}
+
+		roll := files(clusterFile("cpx32", 1))
+		roll.Monthly = "9999"
+		if _, err := l.Files.Apply(t.Context(), "test", roll); fleet.KindOf(err) != fleet.Refused {
+			t.Errorf("without consent to the deletion, a new type returned %v", err)
+		}
+		prune := files("{kind: Config, name: base}")
+		prune.Prune = true
+		if p := managetest.OK(l.Files.Plan(t.Context(), prune))(t); len(p.Refusals) != 1 || !strings.Contains(p.Refusals[0].Hint, "down prod") {
+			t.Errorf("a prune has the refusals %+v", p.Refusals)
+		}
+		l.wantLedger("1 cpx22 fsn1")
+	})
+}
+
+func TestAnExistingClusterOptsInWithoutAChange(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		l.CreateCluster(t, nil, []string{"control-plane-1"})
+		l.BootNodes(t, "control-plane-1")
+		s := l.Server(t, "control-plane-1")
+		field := "cloud: {controlPlanes: {type: " + s.Product + ", locations: [fsn1], count: 1}}\n"
+		text := strings.Replace(l.export(), "name: prod\n", "name: prod\n"+field, 1)
+		if p := l.plan(text); len(p.Changes) != 1 || len(p.Plans)+len(p.MachineConfigs.Groups) > 0 {
+			t.Fatalf("got the changes %+v, the plans %+v and the configs %+v", p.Changes, p.Plans, p.MachineConfigs.Groups)
+		}
+		l.applyAndWait(text)
+		l.wantEmptyPlan(l.export())
+	})
+}
+
+func TestAPredecessorKeepsFilesFromBuying(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		request := map[string]any{
+			"name": "prod-control-plane-1", "server_type": "cpx22", "image": "debian-12", "location": "fsn1",
+			"labels": map[string]string{provider.ManagerLabel: "another", provider.ClusterLabel: "its-id"},
+		}
+		managetest.Must(t, l.Sim.Cloud.Call(operationtest.CloudToken, "POST", "/servers", request, nil))
+		l.wantRefusedAt(files(clusterFile("cpx22", 3)), "cloud:")
+		l.wantLedger("1 cpx22 fsn1")
+		if _, err := l.Store.Cluster(t.Context(), "prod"); fleet.KindOf(err) != fleet.NotFound {
+			t.Errorf("the cluster was stored: %v", err)
+		}
+	})
+}
