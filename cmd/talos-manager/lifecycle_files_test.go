@@ -163,7 +163,8 @@ func (c *clusterModel) repairControlPlane() {
 	c.deleteAtProvider(m)
 	c.linger(replaceAfter)
 	c.checkConsent() // nothing is bought without a plan
-	c.wantExit(1, m.Name, "cluster", "health", c.name)
+	c.cli("server", "sync")
+	c.wantExit(1, "cluster control-planes "+c.name, "cluster", "health", c.name)
 
 	c.allow(1, c.planePattern(), bought)
 	c.change(c.verifySize, c.controlPlaneCommand(c.planeType())...)

@@ -23,7 +23,7 @@ func TestUpCreatesAClusterFromNothingAndOrdersNothingTwice(t *testing.T) {
 
 	// The project may have only four servers.
 	cloud.SetLimits(u.lab.token, hetzner.Limits{Servers: 4})
-	u.expect(up+" --yes", 10, "create control plane prod-control-plane-3 cpx32 in fsn1", "firewall enabled",
+	u.expect(up+" --firewall --yes", 10, "create control plane prod-control-plane-3 cpx32 in fsn1", "firewall enabled",
 		"prod-worker-1 created in fsn1", "prod-worker-1 Ready", "4 of 5", "limit", "To retry and finish the cluster: "+up)
 	cloud.SetLimits(u.lab.token, hetzner.Limits{})
 	u.expect("talos-manager up prod --yes", 0, "--yes alone does not order servers", "is healthy: 4 nodes")

@@ -14,7 +14,7 @@ func TestAFileGivesTheSameClusterAsUpForProduction(t *testing.T) {
 
 	u.expect("talos-manager up -f file.yaml --dry-run", 0, "create control plane file-control-plane-1")
 	u.expect("talos-manager up -f file.yaml --count 3", 2, "--count")
-	u.expect("talos-manager up -f file.yaml --yes", 6, "--share-token")
+	u.expect("talos-manager up -f file.yaml --yes </dev/null", 6, "--share-token")
 	u.expect("talos-manager up -f file.yaml --yes --share-token --max-monthly 40", 6, "--max-monthly")
 	u.expectOrdered(0)
 

@@ -102,10 +102,13 @@ func (u *upRun) describeChoices(w upWork, o client.Order) string {
 		"For another type or location: " + up("TYPE", "LOCATION", w.size()),
 	}
 	w.replaceUnfilled()
-	if held, found := w.heldControlPlane(); found {
+	waitsInPool := slices.ContainsFunc(withoutServer(w.unfinished()), func(o client.Order) bool { return o.InPool })
+	if u.flags.Files != nil {
+		lines[1] = "For another type or location, change the file and repeat the command."
+	} else if held, found := w.heldControlPlane(); found {
 		lines = append(lines, fmt.Sprintf("For one control plane and workers: %s && %s",
 			fleet.Command("server destroy", held.Name, "--wait"), up(o.Type, o.Location, w.size())))
-	} else if w.size() > 0 && !slices.ContainsFunc(w.orders, isUnanswered) {
+	} else if w.size() > 0 && !waitsInPool && !slices.ContainsFunc(w.orders, isUnanswered) {
 		lines = append(lines, "To stay at "+fleet.FormatCount(w.size(), "server")+": "+up(o.Type, o.Location, w.size()))
 	}
 	return strings.Join(append(lines, "To delete the cluster and its servers: talos-manager down "+u.cluster.Name), "\n")

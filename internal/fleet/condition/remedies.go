@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/clusterspec"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 )
 
@@ -108,6 +109,14 @@ func rescueRemedies(n downNode) []Remedy {
 		return []Remedy{showServer(n.Ref())}
 	}
 	return []Remedy{newRemedy("Boot rescue on "+n.Name, "Lets you inspect its disks and logs. Nothing is written.", fleet.Command("server rescue", n.Ref()))}
+}
+
+// successorRemedies returns the remedy for a control plane that was deleted at Hetzner Cloud.
+func successorRemedies(c fleet.Cluster, n downNode) []Remedy {
+	if !n.isControlPlane() || n.Provider != fleet.HetznerCloud {
+		return nil
+	}
+	return []Remedy{newRemedy("Order a new control plane", "Shows the plan and its cost first.", clusterspec.Command(c.Name))}
 }
 
 // giveUpRemedies returns the remedies for a node that never comes back.

@@ -4,12 +4,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage/managetest"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
+	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
 func (l *lab) export() string {
@@ -87,7 +89,7 @@ func TestAnExportStaysValidThroughARepairAndCanBeCopied(t *testing.T) {
 		prod := l.ClusterRecord(t)
 		copied := strings.Replace(clusterFile("cpx22", 1), "prod", "stage", 1)
 		l.wantRefusedAt(files(copied+"secrets: |\n  "+strings.ReplaceAll(string(prod.Secrets), "\n", "\n  ")), "secrets:")
-		l.wantRefusedAt(files(copied+"endpoint: "+prod.Endpoint), "endpoint:")
+		l.wantRefusedAt(files(strings.Replace(copied, "createLoadBalancer: true", "", 1)+"endpoint: "+prod.Endpoint), "endpoint:")
 		l.applyAndWait(copied)
 		stage := managetest.OK(l.Store.Cluster(t.Context(), "stage"))(t)
 		if slices.Equal(stage.Secrets, prod.Secrets) || stage.Endpoint == prod.Endpoint || stage.CloudNetwork != "stage" {
@@ -128,9 +130,9 @@ func TestFilesDeleteNothingByOmission(t *testing.T) {
 }
 
 func TestAnExistingClusterOptsInWithoutAChange(t *testing.T) {
-	inLab(t, func(t *testing.T, l *lab) {
-		l.CreateCluster(t, nil, []string{"control-plane-1"})
-		l.BootNodes(t, "control-plane-1")
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := &lab{operationtest.NewWithRunningCluster(t, workflow.Options{}, "control-plane-1"), t}
 		s := l.Server(t, "control-plane-1")
 		field := "cloud: {controlPlanes: {type: " + s.Product + ", locations: [fsn1], count: 1}}\n"
 		text := strings.Replace(l.export(), "name: prod\n", "name: prod\n"+field, 1)
@@ -146,7 +148,7 @@ func TestAPredecessorKeepsFilesFromBuying(t *testing.T) {
 	inLab(t, func(t *testing.T, l *lab) {
 		request := map[string]any{
 			"name": "prod-control-plane-1", "server_type": "cpx22", "image": "debian-12", "location": "fsn1",
-			"labels": map[string]string{provider.ManagerLabel: "another", provider.ClusterLabel: "its-id"},
+			"labels": map[string]string{provider.ManagerLabel: "another", provider.OrderLabel: "its-order"},
 		}
 		managetest.Must(t, l.Sim.Cloud.Call(operationtest.CloudToken, "POST", "/servers", request, nil))
 		l.wantRefusedAt(files(clusterFile("cpx22", 3)), "cloud:")

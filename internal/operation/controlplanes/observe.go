@@ -36,7 +36,7 @@ func (ch *Changer) observe(ctx context.Context, p *Plan, servers []fleet.Server,
 	if err != nil {
 		return nil, err
 	}
-	if err := checkAllMembersKnown(c, view, servers); err != nil {
+	if err := ch.checkAllMembersKnown(ctx, c, view, servers); err != nil {
 		return nil, err
 	}
 
@@ -75,9 +75,12 @@ func (ch *Changer) observeOrders(ctx context.Context, p *Plan) (waiting []cluste
 }
 
 // checkAllMembersKnown keeps records that are out of date, as after a restore, from buying a control plane again.
-func checkAllMembersKnown(c fleet.Cluster, view etcd.View, servers []fleet.Server) error {
+func (ch *Changer) checkAllMembersKnown(ctx context.Context, c fleet.Cluster, view etcd.View, servers []fleet.Server) error {
 	for _, m := range view.Members {
-		if slices.ContainsFunc(servers, m.RunsOn) {
+		isItsServer := func(s fleet.Server) bool { // a new server can get the address of a deleted one
+			return m.RunsOn(s) && (m.Hostname == s.Hostname() || !ch.runner.IsDeletedAtProvider(ctx, s))
+		}
+		if slices.ContainsFunc(servers, isItsServer) {
 			continue
 		}
 		return fleet.Errorf(fleet.Refused, "etcd of cluster %s has the member %s, which is none of its control planes", c.Name, m.Name()).

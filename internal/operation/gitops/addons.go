@@ -63,7 +63,13 @@ func (a *applier) stageAddons(ctx context.Context, doc fleetfile.Cluster) (id st
 			"the add-ons of %s were not rendered: that needs a global administrator who may read secrets", c.Name))
 		return c.ID, a.checkChartsExist(ctx, s)
 	}
-	return c.ID, fleetfile.AtField("addons", a.prepareAddons(ctx, s))
+	if err := a.prepareAddons(ctx, s); err != nil {
+		if missing := a.checkChartsExist(ctx, s); missing != nil { // it has the add-on's own line
+			return "", missing
+		}
+		return "", fleetfile.AtField("addons", err)
+	}
+	return c.ID, nil
 }
 
 func (a *applier) stageAddon(s *stagedAddons, doc fleetfile.Addon) error {
@@ -151,7 +157,7 @@ func (a *applier) requestAddonChange(s *stagedAddons, name string, change client
 	return nil
 }
 
-// checkChartsExist finds a wrong version for a caller who may not render. It contacts no repository that only the files name.
+// checkChartsExist finds a wrong version without rendering. It contacts no repository that only the files name.
 func (a *applier) checkChartsExist(ctx context.Context, s *stagedAddons) error {
 	for _, r := range s.requests {
 		old, wanted := a.before.addons[s.cluster.ID][r.Name], a.after.addons[s.cluster.ID][r.Name]
