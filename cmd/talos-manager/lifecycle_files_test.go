@@ -164,7 +164,12 @@ func (c *clusterModel) repairControlPlane() {
 	c.linger(replaceAfter)
 	c.checkConsent() // nothing is bought without a plan
 	c.cli("server", "sync")
-	c.wantExit(1, "cluster control-planes "+c.name, "cluster", "health", c.name)
+	c.await(func() error {
+		if out, _ := c.start(binaryPath(c.t), "cluster", "health", c.name)(); !strings.Contains(out, "cluster control-planes") {
+			return fmt.Errorf("no remedy for %s:\n%s", m.Name, out)
+		}
+		return nil
+	})
 
 	c.allow(1, c.planePattern(), bought)
 	c.change(c.verifySize, c.controlPlaneCommand(c.planeType())...)

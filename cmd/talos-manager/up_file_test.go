@@ -28,7 +28,7 @@ func TestAFileGivesTheSameClusterAsUpForProduction(t *testing.T) {
 	for _, command := range []string{
 		"firewall show NAME -o json | jq .settings",
 		"addon list NAME -o json | jq '.items[] | [.name, .version, .values]'",
-		"patch list cluster/NAME -o json | jq '.patches[] | [.name, .role, .text]'",
+		"patch list cluster/NAME -o json | jq '.items[] | [.name, .role, .text]'",
 	} {
 		show := func(name string) string {
 			return u.expect("talos-manager "+strings.ReplaceAll(command, "NAME", name), 0, `"`)
