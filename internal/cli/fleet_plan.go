@@ -10,6 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/resourceplan"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/fleetfile"
 )
@@ -45,9 +46,14 @@ func (p *program) printFleetPlan(plan client.FleetPlan) {
 	}
 	writeRuleMatches(p.Out, plan.Rules)
 	writeKeptRecords(p.Out, plan.NotInFiles)
+	var all client.ResourcePlan
 	for _, resources := range plan.Plans {
 		term.WritePlan(p.Out, resources)
 		fmt.Fprintln(p.Out)
+		all.Rows = append(all.Rows, resources.Rows...)
+	}
+	if added := resourceplan.Total(all); len(plan.Plans) > 1 && fleet.IsAmount(added.Net) {
+		fmt.Fprintf(p.Out, "Together, the new resources cost %s %s net per month.\n\n", added.Rounded().Net, added.Currency)
 	}
 	if len(plan.Plans) == 0 { // an older manager
 		writeGroupPlans(p.Out, plan.Groups...)

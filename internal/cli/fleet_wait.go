@@ -77,7 +77,8 @@ func (p *program) awaitAddons(ctx context.Context, c *client.Client, plans clien
 				continue
 			}
 			if a.State == client.AddonFailed {
-				return true, fleet.Errorf(fleet.Refused, "add-on %s of %s has failed: %s", a.Name, plans.Cluster, strings.Join(a.Problems, "; ")).
+				return true, fleet.Errorf(fleet.Refused, "add-on %s of %s has failed: %s",
+					a.Name, plans.Cluster, strings.Join(a.Problems, "; ")).
 					WithHint("to retry: %s", fleet.Command("addon upgrade", plans.Cluster, a.Name))
 			}
 			isDone = isDone && a.State != client.AddonPending && a.State != client.AddonRemoving

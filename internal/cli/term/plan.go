@@ -25,7 +25,7 @@ func WritePlan(w io.Writer, p client.ResourcePlan) {
 	if len(p.Rows) > 0 {
 		fmt.Fprintf(w, "\n%s\n", strings.Join(AlignRows(planCells(p.Rows), max(Width(w), MaxTextWidth)), ""))
 	}
-	if added := resourceplan.Added(p); fleet.IsAmount(added.Net) {
+	if added := resourceplan.Total(p); fleet.IsAmount(added.Net) {
 		paragraphs("", "Total: "+added.String()+" per month at current prices.")
 	}
 	paragraphs("", slices.Concat(p.Notes, p.Workloads, []string{p.Consent.Approval})...)

@@ -36,7 +36,10 @@ func (u *upRun) readFiles(ctx context.Context) error {
 	case len(names) == 0:
 		return &term.UsageError{Text: "up: the files have no Cluster", Hint: "to save them anyway, use apply -f"}
 	default:
-		return &term.UsageError{Text: "up: specify one of the clusters in the files: " + term.SummarizeNames(names), Hint: "up -f FILE " + names[0]}
+		return &term.UsageError{
+			Text: "up: specify one of the clusters in the files: " + term.SummarizeNames(names),
+			Hint: "up -f FILE " + names[0],
+		}
 	}
 	return nil
 }
@@ -44,7 +47,8 @@ func (u *upRun) readFiles(ctx context.Context) error {
 // applyFiles saves the files. The rest of the run then finds the cluster's orders, as after an interruption.
 func (u *upRun) applyFiles(ctx context.Context) error {
 	if !u.manager.ClusterSpec {
-		return fleet.Errorf(fleet.Refused, "the manager at %s is too old for up -f", u.client.URL()).WithHint("upgrade it to this version")
+		return fleet.Errorf(fleet.Refused, "the manager at %s is too old for up -f", u.client.URL()).
+			WithHint("upgrade it to this version")
 	}
 	if !u.filesHaveAccount {
 		if err := u.findGivenAccount(ctx); err != nil {
@@ -77,7 +81,10 @@ func (u *upRun) applyFiles(ctx context.Context) error {
 func (u *upRun) printFile() error {
 	f, s := u.flags.Cloud, u.flags.Setup
 	if !f.isSet() {
-		return &term.UsageError{Text: "up: --print-file needs --type, --location and --count", Hint: "for example: --type cpx32 --location fsn1 --count 5"}
+		return &term.UsageError{
+			Text: "up: --print-file needs --type, --location and --count",
+			Hint: "for example: --type cpx32 --location fsn1 --count 5",
+		}
 	}
 	planes := clusterspec.ControlPlanesOf(f.Count)
 	c := fleetfile.Cluster{

@@ -94,7 +94,8 @@ func Decide(f Facts) (c Change, err error) {
 	if surplus > 0 && !isInterruptedRoll {
 		return Change{}, fleet.Errorf(fleet.Refused, "cluster %s has %d control planes, and their count cannot be lowered to %d",
 			f.Cluster, living, f.Spec.Count).
-			WithHint("raise the count, or first remove control planes one at a time: %s", fleet.Command("server destroy", fleet.NamePlaceholder))
+			WithHint("raise the count, or first remove control planes one at a time: %s",
+				fleet.Command("server destroy", fleet.NamePlaceholder))
 	}
 
 	used := map[string]int{}

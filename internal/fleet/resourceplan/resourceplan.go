@@ -78,6 +78,15 @@ func Added(p client.ResourcePlan) fleet.Price {
 	return sum
 }
 
+// Total returns the price below a plan's rows. It is zero if the plan also replaces servers: their prices change too,
+// and its notes have the cost of the whole.
+func Total(p client.ResourcePlan) fleet.Price {
+	if len(Rows(p, client.ActionReplace)) > 0 {
+		return fleet.Price{}
+	}
+	return Added(p)
+}
+
 // Bought returns the monthly price of what the plans create, and of the successors of what they replace.
 func Bought(plans []client.ResourcePlan) fleet.Price {
 	var rows []client.ResourceChange

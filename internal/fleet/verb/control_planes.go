@@ -36,12 +36,13 @@ var ControlPlanes = Verb{
 // ControlPlaneOptions are the options of ControlPlanes. Empty ones are taken from the cluster's spec.
 type ControlPlaneOptions struct {
 	Confirmation
-	Count    string `json:"count,omitempty" doc:"number of control planes: 1, 3 or 5; it cannot be lowered" label:"Count" hint:"1, 3 or 5." page:"main"`
-	Type     string `json:"type,omitempty" doc:"server type, like cpx32; control planes of another type are replaced" label:"Server type" hint:"Such as cpx32." page:"main"`
-	Location string `json:"location,omitempty" doc:"comma-separated locations to spread new control planes across" label:"Locations" hint:"Comma-separated."`
-	Lost     string `json:"lost,omitempty" of:"control planes" doc:"comma-separated control planes that are powered off and lost for good" label:"Permanently lost"`
-	Account  string `json:"account,omitempty" doc:"Cloud project to bill; default: that of the control planes, or the only one" label:"Cloud account"`
+	Count    string `json:"count,omitempty" doc:"1, 3 or 5; it cannot be lowered" label:"Count" hint:"1, 3 or 5." page:"main"`
+	Type     string `json:"type,omitempty" doc:"server type, like cpx32; others are replaced" label:"Server type" page:"main"`
+	Location string `json:"location,omitempty" doc:"comma-separated locations of new servers" label:"Locations" hint:"Comma-separated."`
+	Lost     string `json:"lost,omitempty" of:"control planes" doc:"comma-separated servers that are off for good" label:"Permanently lost"`
+	Account  string `json:"account,omitempty" doc:"Cloud project to bill; default: the current one" label:"Cloud account"`
 
-	CreateLoadBalancer bool   `json:"createLoadBalancer,omitempty" doc:"also create an API load balancer and make it the endpoint" label:"Add API load balancer"`
-	MaxMonthly         string `json:"maxMonthly,omitempty" doc:"maximum net monthly cost of all control planes, the extra server of a roll, and a new load balancer" for:"commands"`
+	CreateLoadBalancer bool `json:"createLoadBalancer,omitempty" doc:"also add an API load balancer" label:"Add API load balancer"`
+
+	MaxMonthly string `json:"maxMonthly,omitempty" doc:"maximum net monthly cost that the plan may show" for:"commands"`
 }

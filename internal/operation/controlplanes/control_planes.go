@@ -150,7 +150,8 @@ func (ch *Changer) retryPoint(ctx context.Context, op fleet.Operation, _ fleet.S
 		return "", nil, fleet.Errorf(fleet.Refused, "the control planes were changed again after operation %s", op.ID).
 			WithHint("review a new plan: %s", clusterspec.Command(w.Cluster))
 	}
-	stopped, err := ch.Store.Operations(ctx, store.OperationFilter{ParentID: op.ID, States: []fleet.OperationState{fleet.Failed, fleet.Cancelled}})
+	states := []fleet.OperationState{fleet.Failed, fleet.Cancelled}
+	stopped, err := ch.Store.Operations(ctx, store.OperationFilter{ParentID: op.ID, States: states})
 	return "", []workflow.Edit{operation.RetryChildKey.To(len(stopped) > 0), resumeOrdersKey.To(true)}, err
 }
 

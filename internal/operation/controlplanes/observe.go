@@ -68,7 +68,8 @@ func (ch *Changer) observeOrders(ctx context.Context, p *Plan) (waiting []cluste
 				WithCause(fleet.Cause{Code: fleet.CodeBusy}).WithHint("try again when it has joined: %s", fleet.Command("server orders", ""))
 		default:
 			return nil, fleet.Errorf(fleet.Refused, "control plane %s has not joined: %s", o.Name, o.Problem).
-				WithHint("continue its install: %s. Or delete it: %s", fleet.Command("up", p.cluster.Name), fleet.Command("server destroy", o.Name))
+				WithHint("continue its install: %s. Or delete it: %s",
+					fleet.Command("up", p.cluster.Name), fleet.Command("server destroy", o.Name))
 		}
 	}
 	return waiting, err

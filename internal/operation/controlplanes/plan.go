@@ -256,7 +256,8 @@ func (p *Plan) priceOf(m clusterspec.Member) fleet.Price {
 func (p *Plan) checkLimit() error {
 	limit := p.options.MaxMonthly
 	if limit != "" && !fleet.IsAmount(limit) {
-		return fleet.Errorf(fleet.Invalid, "the maximum monthly cost %q is not an amount", limit).WithHint("use a number, such as 50 or 31.96")
+		return fleet.Errorf(fleet.Invalid, "the maximum monthly cost %q is not an amount", limit).
+			WithHint("use a number, such as 50 or 31.96")
 	}
 	return fleet.CheckMaxMonthly(p.Monthly(), limit)
 }

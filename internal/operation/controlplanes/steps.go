@@ -79,7 +79,8 @@ func (ch *Changer) saveWork(ctx context.Context, run *workflow.Run, req request)
 		return err
 	}
 	if more := lists.Filter(p.terms(), func(term string) bool { return !slices.Contains(confirmed, term) }); len(more) > 0 {
-		return fleet.Errorf(fleet.Refused, "nothing was ordered or deleted: the confirmed plan did not include %s", strings.Join(more, ", ")).
+		return fleet.Errorf(fleet.Refused, "nothing was ordered or deleted: the confirmed plan did not include %s",
+			strings.Join(more, ", ")).
 			WithHint("repeat the command to review the new plan")
 	}
 
@@ -231,5 +232,6 @@ func (ch *Changer) awaitOthers(ctx context.Context, run *workflow.Run, w work, o
 	}
 	return ch.WaitAtMost("the other control planes before "+old.Name+" is deleted: "+why, pollInterval, settleTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeEtcd}).
-		WithHint("%s is kept. Find the cause: %s. Then: %s", old.Name, fleet.Command("cluster health", c.Name), operation.RetryCommand(run))
+		WithHint("%s is kept. Find the cause: %s. Then: %s",
+			old.Name, fleet.Command("cluster health", c.Name), operation.RetryCommand(run))
 }

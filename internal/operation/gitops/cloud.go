@@ -113,8 +113,9 @@ func (a *applier) checkSpec(c fleet.Cluster, spec fleet.ClusterSpec) error {
 // warning, so that one cluster in trouble does not stop the files of all.
 func (a *applier) stageControlPlanes(ctx context.Context, c fleet.Cluster, old, spec fleet.ClusterSpec) error {
 	if spec.CreateNetwork && c.CloudNetwork == "" {
-		return fleetfile.AtField("cloud.createNetwork", fleet.Errorf(fleet.Refused, "cluster %s is running without a private network", c.Name).
-			WithHint("remove this line: a network can only be created with its cluster"))
+		return fleetfile.AtField("cloud.createNetwork",
+			fleet.Errorf(fleet.Refused, "cluster %s is running without a private network", c.Name).
+				WithHint("remove this line: a network can only be created with its cluster"))
 	}
 	addsBalancer := spec.CreateLoadBalancer && c.LoadBalancer == ""
 	isUnchanged := reflect.DeepEqual(spec.ControlPlanes, old.ControlPlanes) && !addsBalancer
@@ -132,14 +133,16 @@ func (a *applier) stageControlPlanes(ctx context.Context, c fleet.Cluster, old, 
 	switch {
 	case err != nil && isUnchanged && options.Lost+options.Type == "":
 		if fleet.CauseOf(err).Code != fleet.CodeBusy {
-			a.warn("cloud.controlPlanes", fleet.Errorf(fleet.Invalid, "the control planes are left as they are: %w", err).WithHint("%s", fleet.AdviceOf(err)))
+			a.warn("cloud.controlPlanes", fleet.Errorf(fleet.Invalid, "the control planes are left as they are: %w", err).
+				WithHint("%s", fleet.AdviceOf(err)))
 		}
 		return nil
 	case err != nil:
 		return err
 	case len(outdated) > 0 && options.Type == "":
-		a.warn("cloud.controlPlanes.type", fleet.Errorf(fleet.Invalid, "these control planes have another type: %s", strings.Join(outdated, ", ")).
-			WithHint("to replace them, add --allow-delete %s", strings.Join(outdated, ",")))
+		a.warn("cloud.controlPlanes.type",
+			fleet.Errorf(fleet.Invalid, "these control planes have another type: %s", strings.Join(outdated, ", ")).
+				WithHint("to replace them, add --allow-delete %s", strings.Join(outdated, ",")))
 	}
 	if !p.IsEmpty() {
 		a.addControlPlanePlan(c, p)
@@ -153,7 +156,9 @@ func (a *applier) controlPlaneOptions(
 	ctx context.Context, c fleet.Cluster, old, spec fleet.ClusterSpec,
 ) (options verb.ControlPlaneOptions, outdated []string) {
 	wanted := spec.ControlPlanes
-	options = verb.ControlPlaneOptions{Count: strconv.Itoa(wanted.Count), Location: strings.Join(wanted.Locations, ","), Account: spec.AccountID}
+	options = verb.ControlPlaneOptions{
+		Count: strconv.Itoa(wanted.Count), Location: strings.Join(wanted.Locations, ","), Account: spec.AccountID,
+	}
 	var lost []string
 	hasType, isNamed := false, false
 	for _, s := range a.before.controlPlanesOf(c.ID) {

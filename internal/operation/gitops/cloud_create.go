@@ -108,10 +108,12 @@ func (a *applier) stagePredecessor(
 	ctx context.Context, doc fleetfile.Cluster, account fleet.Account, spec fleet.ClusterSpec, p cloudproject.Predecessor,
 ) error {
 	c, _ := a.findCluster(doc.Name)
-	found := fmt.Sprintf("account %s has resources of an earlier cluster named %s: %s", account.Name, c.Name, fleet.JoinTruncated(p.Names(), 5))
+	found := fmt.Sprintf("account %s has resources of an earlier cluster named %s: %s",
+		account.Name, c.Name, fleet.JoinTruncated(p.Names(), 5))
 	if doc.Secrets == (fleetfile.Value{}) {
 		return fleet.Errorf(fleet.Refused, "%s", found).
-			WithHint("to adopt or recover it, add its secrets to the files, or import them: %s. For a new cluster, choose another name, or delete them: %s",
+			WithHint("to adopt or recover it, add its secrets to the files, or import them: %s. "+
+				"For a new cluster, choose another name, or delete them: %s",
 				fleet.Command("cluster adopt", c.Name, "--talosconfig", "@FILE"), fleet.Command("account leftovers", account.Name))
 	}
 
@@ -140,7 +142,8 @@ func (a *applier) stagePredecessor(
 	hint := fleet.Advicef("adopt its nodes after the apply: %s", fleet.Command("cluster adopt", c.Name))
 	if len(p.ControlPlanes) == 0 {
 		hint = fleet.Advicef("its control planes are gone. Order one with %s, and restore a backup: %s",
-			fleet.Command("server create", "", "--cluster", c.Name, "--role", string(fleet.ControlPlane)), fleet.Command("cluster recover", c.Name))
+			fleet.Command("server create", "", "--cluster", c.Name, "--role", string(fleet.ControlPlane)),
+			fleet.Command("cluster recover", c.Name))
 	}
 	a.warn("cloud", fleet.Errorf(fleet.Invalid, "nothing is ordered, because %s", found).WithHint("%s", hint))
 	return nil

@@ -13,7 +13,9 @@ import (
 // checkCopies refuses a cluster that shares with a running one what only one may have. Its nodes would join the other's
 // etcd, or its retention would delete the other's backups.
 func (a *applier) checkCopies(docs []fleetfile.Cluster) {
-	running := lists.Filter(values(a.after.Clusters), func(c fleet.Cluster) bool { return !a.before.Clusters[c.ID].BootstrappedAt.IsZero() })
+	running := lists.Filter(values(a.after.Clusters), func(c fleet.Cluster) bool {
+		return !a.before.Clusters[c.ID].BootstrappedAt.IsZero()
+	})
 	for _, doc := range docs {
 		c, _ := a.findCluster(doc.Name)
 		old := a.before.Clusters[c.ID]

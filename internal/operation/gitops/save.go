@@ -122,7 +122,8 @@ func (a *applier) start(ctx context.Context) error {
 	for _, p := range a.controlPlanePlans {
 		op, err := a.controlPlanes.Start(ctx, a.actor, p.Plan, p.losses)
 		if err != nil {
-			errs = append(errs, fleet.Errorf(fleet.Refused, "the files are saved, but the control planes of %s are unchanged: %w", p.cluster, err).
+			errs = append(errs, fleet.Errorf(fleet.Refused, "the files are saved, but the control planes of %s are unchanged: %w",
+				p.cluster, err).
 				WithHint("apply them again to review a new plan"))
 			continue
 		}

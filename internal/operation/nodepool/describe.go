@@ -160,7 +160,8 @@ func (p *Plan) describeSettings() []string {
 	case g.ReplaceAfter == 0:
 		all = append(all, "Auto-repair is disabled.")
 	default:
-		all = append(all, "Auto-repair: a node that is down for "+fleet.FormatDuration(g.ReplaceAfter)+" is replaced, and its server deleted.")
+		all = append(all, "Auto-repair: a node that is down for "+fleet.FormatDuration(g.ReplaceAfter)+
+			" is replaced, and its server deleted.")
 	}
 	return all
 }

@@ -108,7 +108,7 @@ func ResourcePlan(p client.ResourcePlan) templ.Component {
 					return templ_7745c5c3_Err
 				}
 			}
-			if added := resourceplan.Added(p).Rounded(); fleet.IsAmount(added.Net) {
+			if added := resourceplan.Total(p).Rounded(); fleet.IsAmount(added.Net) {
 				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 7, "<li class=\"sum\"><strong>Added monthly cost, net</strong> <span class=\"say\">")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
