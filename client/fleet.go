@@ -40,7 +40,7 @@ type FleetPlan struct {
 	Addons []ClusterAddonPlans `json:"addons,omitempty" doc:"requires an administrator who may read secrets"`
 
 	Plans      []ResourcePlan `json:"plans,omitempty" doc:"what is bought and deleted, for each cluster and node pool"`
-	Operations []string       `json:"operations,omitempty" doc:"ids of the operations that the apply started for control planes"`
+	Operations []string       `json:"operations,omitempty" doc:"ids of the operations that create or change the control planes of the files"`
 }
 
 // ClusterAddonPlans describes what files change in the add-ons of one cluster.

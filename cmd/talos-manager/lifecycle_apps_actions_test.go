@@ -58,7 +58,13 @@ func runApplicationsScenario(t *testing.T) {
 	a.step("deploy what cannot start", a.deployWhatCannotStart)
 	a.step("power off the node with a volume", a.powerOffNodeWithVolume)
 	a.step("private link down", a.breakPrivateLink)
+	a.step("retype control planes with local volumes", a.retypeWithLocalVolumes)
 	a.step("recover etcd", a.recoverEtcd)
+}
+
+// retypeWithLocalVolumes checks that --yes buys and deletes nothing while the queue has its data on the control planes.
+func (a *applications) retypeWithLocalVolumes() {
+	a.wantExit(10, "default/data-queue-0", "cluster", "control-planes", a.name, "--type", largerType, "--yes", "--wait")
 }
 
 // resizePool scales the pool from two to three, or back.

@@ -163,7 +163,6 @@ func (c *clusterModel) repairControlPlane() {
 	c.deleteAtProvider(m)
 	c.linger(replaceAfter)
 	c.checkConsent() // nothing is bought without a plan
-	c.cli("server", "sync")
 	c.await(func() error {
 		if out, _ := c.start(binaryPath(c.t), "cluster", "health", c.name)(); !strings.Contains(out, "cluster control-planes") {
 			return fmt.Errorf("no remedy for %s:\n%s", m.Name, out)

@@ -188,7 +188,7 @@ func (p *program) confirmAndApplyFiles(ctx context.Context, c *client.Client, in
 			if err := in.checkCost(plan); err != nil {
 				return plan, err
 			}
-			approved.Monthly = plan.Consent.Monthly
+			approved.Monthly, plan.NotInFiles = plan.Consent.Monthly, nil // up prunes nothing
 		}
 		if err := p.approveFleetPlan(ctx, plan, confirmed, in.request.ShareToken); err != nil {
 			return plan, err
@@ -281,17 +281,17 @@ func tokenWarnings(plan client.FleetPlan) (text string) {
 
 // checkConsentFlags names the flags that an unattended apply lacks. The manager compares the sums.
 func checkConsentFlags(needed, given client.GroupConsent) error {
-	var flags []string
+	var flags, actions []string
 	if needed.Monthly != "" && given.Monthly == "" {
-		flags = append(flags, "--max-monthly "+needed.Monthly)
+		flags, actions = append(flags, "--max-monthly "+needed.Monthly), append(actions, "ordering")
 	}
 	if slices.ContainsFunc(needed.Remove, func(name string) bool { return !slices.Contains(given.Remove, name) }) {
-		flags = append(flags, "--allow-delete "+strings.Join(needed.Remove, ","))
+		flags, actions = append(flags, "--allow-delete "+strings.Join(needed.Remove, ",")), append(actions, "deleting")
 	}
 	if len(flags) == 0 {
 		return nil
 	}
-	err := fleet.Errorf(fleet.Refused, "nothing was saved: --yes does not confirm ordering or deleting servers")
+	err := fleet.Errorf(fleet.Refused, "nothing was saved: --yes does not confirm %s servers", fleet.JoinAnd(actions))
 	if len(needed.Claims) > 0 {
 		return err.WithHint("this deletes or strands the volumes of %s: move their data first. To confirm, add %s",
 			fleet.JoinTruncated(needed.Claims, 10), strings.Join(flags, " "))

@@ -29,6 +29,7 @@ const (
 	FaultBackup      = "backup"
 	FaultGroup       = "group"   // a node pool needs input
 	FaultProduct     = "product" // Hetzner stops selling something that the cluster would order again
+	FaultSpec        = "spec"    // the control planes differ from the cluster's spec
 	FaultClock       = "clock"   // a control plane's clock differs from the manager's
 	FaultAccess      = "access"  // a user's credentials, or the CAs that sign them
 )

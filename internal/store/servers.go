@@ -319,7 +319,8 @@ func (s *Store) stateConflictError(ctx context.Context, t *tx, id string, from, 
 		WithHint("it was modified concurrently: check its operations")
 }
 
-// SetProviderStatus stores what the provider reports about one server between two syncs.
+// SetProviderStatus stores what the provider reports about one server between two syncs. A missing server stays missing,
+// because the caller may have read it before the sync.
 func (s *Store) SetProviderStatus(ctx context.Context, id, name, status string, power fleet.Power, locked bool, at time.Time) error {
 	return s.write(ctx, "record the status of server "+id, func(t *tx) error {
 		t.watch(ctx, "servers", id)
@@ -329,7 +330,6 @@ func (s *Store) SetProviderStatus(ctx context.Context, id, name, status string, 
 			{"power", power},
 			{"locked", locked},
 			{"seen_at", toMicros(at)},
-			{"missing_at", 0},
 		})
 		t.markChanged("servers", id)
 		return requireRow(n, err, "server", id)

@@ -97,6 +97,18 @@ func TestSyncReportsChanges(t *testing.T) {
 	})
 }
 
+func TestAPowerStateLeavesAServerMissing(t *testing.T) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
+		a := mustAccount(t, s, "a")
+		mustSync(t, s, a.ID, "x", "y")
+		gone := mustSync(t, s, a.ID, "x").Missing[0]
+		must(0, s.SetProviderStatus(t.Context(), gone.ID, gone.Name, "", fleet.PowerUnknown, false, noon))(t)
+		if must(s.Server(t.Context(), gone.ID))(t).MissingAt.IsZero() {
+			t.Error("the server is no longer missing")
+		}
+	})
+}
+
 func TestSyncKeepsOurOwnFields(t *testing.T) {
 	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()

@@ -49,7 +49,7 @@ func (u *upRun) checkCredentialsGiven() error {
 // findGivenAccount limits up to the account that has the given credentials. It refuses unknown ones if the manager has accounts:
 // they may belong to another project, or to a known one whose servers a second account would list twice.
 func (u *upRun) findGivenAccount(ctx context.Context) error {
-	if u.givenAccount().Provider == "" {
+	if u.givenAccount().Provider == "" || u.account.ID != "" {
 		return nil
 	}
 	accounts, err := u.client.Accounts(ctx)

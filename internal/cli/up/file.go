@@ -70,11 +70,14 @@ func (u *upRun) applyFiles(ctx context.Context) error {
 		return err
 	}
 	w, err := u.findWork(ctx)
-	if err == nil && w.size() == 0 {
-		return fleet.Errorf(fleet.Refused, "the files are saved, but cluster %s has no servers", u.cluster.Name).
-			WithHint("follow the warning above, or add the field cloud or Server documents")
+	if err != nil || w.size() > 0 {
+		return err
 	}
-	return err
+	hint := "follow the warning above"
+	if u.cluster.Spec == nil {
+		hint = "add the field cloud, or Server documents"
+	}
+	return fleet.Errorf(fleet.Refused, "the files are saved, but cluster %s has no servers", u.cluster.Name).WithHint("%s", hint)
 }
 
 // printFile prints the documents that give the same cluster as the flags.

@@ -78,7 +78,8 @@ func Decide(f Facts) (c Change, err error) {
 			c.Staying = append(c.Staying, m)
 		case !m.IsOwned:
 			return Change{}, fleet.Errorf(fleet.Refused, "control plane %s cannot be replaced: the manager did not create it", m.Name).
-				WithHint("add a control plane of the new type, and then remove this one: %s", fleet.Command("server leave", m.Name))
+				WithHint("if the record was lost in a restore, adopt it: %s. Otherwise add a control plane, and remove this one: %s",
+					fleet.Command("orphan adopt", m.Name), fleet.Command("server leave", m.Name))
 		default:
 			outdated = append(outdated, m)
 		}
@@ -91,6 +92,11 @@ func Decide(f Facts) (c Change, err error) {
 	living := len(c.Staying) + len(outdated)
 	surplus := living - f.Spec.Count
 	isInterruptedRoll := f.Spec.Count == f.FormerCount && surplus <= len(outdated)
+	hasOtherType := func(m Member) bool { return m.Type != "" && m.Type != f.Spec.Type }
+	if surplus > 0 && !f.Roll && f.Spec.Count == f.FormerCount && slices.ContainsFunc(c.Staying, hasOtherType) {
+		return Change{}, fleet.Errorf(fleet.Refused, "cluster %s has %d control planes instead of %d, because a change of type is unfinished",
+			f.Cluster, living, f.Spec.Count).WithHint("finish it: %s", Command(f.Cluster, "--type", f.Spec.Type))
+	}
 	if surplus > 0 && !isInterruptedRoll {
 		return Change{}, fleet.Errorf(fleet.Refused, "cluster %s has %d control planes, and their count cannot be lowered to %d",
 			f.Cluster, living, f.Spec.Count).

@@ -72,6 +72,11 @@ func (d *diagnosis) describeFaults(faults []fleet.Fault) Cause {
 		c.Kind, c.Impact, c.Fact, c.Since = KindEndpoint, impactNoEndpoint, "The endpoint "+d.cluster.Endpoint+" has been unreachable", first.Since
 		c.Meaning = "The control planes are reachable, so the address does not route to them. Check its DNS record or load balancer."
 		c.Remedies = []Remedy{newRemedy("Change endpoint", "No node reboots.", fleet.Command("cluster endpoint", d.cluster.Name, "https://HOST:6443"))}
+		if d.cluster.BalancerStatus().Gone {
+			c.Meaning = "Its load balancer was deleted at Hetzner. A new one has another address."
+			create := fleet.Command("cluster endpoint", d.cluster.Name, "--create-load-balancer")
+			c.Remedies = slices.Insert(c.Remedies, 0, newRemedy("Create a load balancer", "Shows its cost first.", create))
+		}
 	case strings.HasPrefix(first.Check, fleet.FaultGroup+" "):
 		c.isPoolHold, c.Fact, c.Remedies = true, describeFault(first), d.remediesOfHint(first)
 	case first.Check == fleet.FaultTaint:

@@ -249,7 +249,7 @@ func (d *diagnosis) describeNodes(nodes []downNode, effects []fleet.Fault) Cause
 	case KindGone:
 		c.Fact, c.Since = namesHave(names)+" been missing", first.MissingAt
 		c.Meaning = "Hetzner no longer lists " + fleet.Plural(count, "it", "them") + "."
-		c.Remedies = slices.Concat([]Remedy{syncAccounts()}, successorRemedies(d.cluster, first), giveUpRemedies(first.Server))
+		c.Remedies = slices.Concat(successorRemedies(d.cluster, first), []Remedy{syncAccounts()}, giveUpRemedies(first.Server))
 	case KindLost:
 		c.Fact, c.Since = listNames(names)+fleet.Plural(count, " was", " were")+" declared lost", time.Time{}
 		c.Meaning = fleet.Plural(count, "It must not boot from its disks again.", "They must not boot from their disks again.")

@@ -102,7 +102,8 @@ func (ch *Changer) question(ctx context.Context, req request) (fleet.Question, e
 	}
 	plan := p.Describe()
 	if p.IsEmpty() {
-		return fleet.Question{Title: plan.Summary + " Nothing is ordered or deleted."}, nil
+		return fleet.Question{Title: plan.Summary + " Nothing is ordered or deleted." +
+			operation.JoinSentences(slices.Concat(plan.Warnings, plan.Notes))}, nil
 	}
 	req.SetResources(plan)
 	req.NameLosses(slices.Concat(p.terms(), kube.Losses(plan.Consent.Claims, plan.Consent.Workloads)))

@@ -1,6 +1,7 @@
 package controlplanes_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -80,7 +81,10 @@ func TestARollKeepsTheCountThroughCrashes(t *testing.T) {
 func TestWithoutALoadBalancerTheEndpointMoves(t *testing.T) {
 	inLab(t, func(t *testing.T, l *lab) {
 		l.applyAndWait("{kind: Cluster, name: prod, cloud: {controlPlanes: {type: cpx22, locations: [fsn1], count: 1}}}")
-		l.changeAndWait(`"type": "cpx32"`)
+		op := l.wait(managetest.OK(l.change(`"type": "cpx32"`))(t).ID, fleet.Succeeded)
+		if !strings.Contains(op.Outcome, l.ClusterRecord(t).Endpoint) {
+			t.Errorf("the outcome lacks the new endpoint: %s", op.Outcome)
+		}
 		l.wantLedger("-1 cpx22 fsn1", "2 cpx32 fsn1")
 		l.wantMembers("2")
 		if got, want := l.ClusterRecord(t).Endpoint, fleet.EndpointAt(l.Machine(t, plane("2")).IPv4.String()); got != want {

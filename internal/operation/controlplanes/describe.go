@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/clusterspec"
 	"github.com/talos-manager/talos-manager/internal/fleet/resourceplan"
@@ -27,8 +28,10 @@ func (p *Plan) Describe() client.ResourcePlan {
 			out.Warnings = append(out.Warnings, "The manager did not create "+m.Name+", so it is still billed. Keep it powered off.")
 		}
 	}
-	for _, impact := range p.impacts {
-		out.Workloads = append(out.Workloads, impact.Warnings()...)
+	for i, impact := range p.impacts {
+		for _, text := range impact.Warnings() {
+			out.Workloads = append(out.Workloads, p.Leaving()[i].Name+": "+text)
+		}
 		out.Consent.Claims = append(out.Consent.Claims, impact.Claims()...)
 		out.Consent.Workloads = append(out.Consent.Workloads, impact.StoppedWorkloads()...)
 	}
@@ -49,8 +52,17 @@ func (p *Plan) Describe() client.ResourcePlan {
 		}
 		out.Notes = append(out.Notes, cost+".")
 	}
+	spec := p.Spec.ControlPlanes
+	if others := lists.Filter(p.Staying, func(m clusterspec.Member) bool { return m.Type != "" && m.Type != spec.Type }); len(others) > 0 {
+		out.Notes = append(out.Notes, "These keep another type: "+fleet.JoinAnd(namesOf(others))+". To replace them: "+
+			clusterspec.Command(p.cluster.Name, "--type", spec.Type).Command)
+	}
 	p.describeEndpoint(&out)
 	return out
+}
+
+func namesOf(members []clusterspec.Member) []string {
+	return lists.Map(members, func(m clusterspec.Member) string { return m.Name })
 }
 
 func (p *Plan) rows() (rows []client.ResourceChange) {

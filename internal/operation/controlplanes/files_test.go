@@ -1,14 +1,17 @@
 package controlplanes_test
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage/managetest"
+	"github.com/talos-manager/talos-manager/internal/operation/health"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -100,12 +103,16 @@ func TestAnExportStaysValidThroughARepairAndCanBeCopied(t *testing.T) {
 }
 
 func TestFilesDeleteNothingByOmission(t *testing.T) {
-	inCluster(t, 1, func(t *testing.T, l *lab) {
+	const addons = "addons: [{name: metrics-server}]\n" // it brings a patch
+	file := clusterFile("cpx22", 1) + "--- {kind: NodePool, name: prod/web, type: cpx22, locations: [fsn1], count: 0}"
+	inLab(t, func(t *testing.T, l *lab) {
+		l.applyAndWait(strings.Replace(file, "cloud:", addons+"cloud:", 1))
+		l.applyAndWait(l.export())
 		before := l.ClusterRecord(t)
 		for _, text := range []string{
-			"{kind: Cluster, name: prod}", strings.ReplaceAll(clusterFile("cpx22", 1), "true", "false"), clusterFile("cpx22", 1),
+			"kind: Cluster\nname: prod\n", strings.ReplaceAll(file, "true", "false"), file,
 		} {
-			l.applyAndWait(text)
+			l.applyAndWait(strings.Replace(text, "name: prod\n", "name: prod\n"+addons, 1))
 			c := l.ClusterRecord(t)
 			if c.Endpoint != before.Endpoint || c.LoadBalancer != before.LoadBalancer || c.CloudNetwork != before.CloudNetwork {
 				t.Fatalf("after\n%s\nthe cluster has %q, %q and %q", text, c.Endpoint, c.LoadBalancer, c.CloudNetwork)
@@ -122,10 +129,56 @@ func TestFilesDeleteNothingByOmission(t *testing.T) {
 		}
 		prune := files("{kind: Config, name: base}")
 		prune.Prune = true
-		if p := managetest.OK(l.Files.Plan(t.Context(), prune))(t); len(p.Refusals) != 1 || !strings.Contains(p.Refusals[0].Hint, "down prod") {
+		if p := managetest.OK(l.Files.Plan(t.Context(), prune))(t); len(p.Refusals) == 0 || !strings.Contains(p.Refusals[0].Hint, "down prod") {
 			t.Errorf("a prune has the refusals %+v", p.Refusals)
 		}
 		l.wantLedger("1 cpx22 fsn1")
+	})
+}
+
+func TestARepeatedApplyWaitsForARollAndNamesHowToFinishACancelledOne(t *testing.T) {
+	inCluster(t, 1, func(t *testing.T, l *lab) {
+		text := clusterFile("cpx32", 1)
+		r := files(text)
+		r.GroupConsent = l.plan(text).Consent
+		started := managetest.OK(l.Files.Apply(t.Context(), "test", r))(t).Operations
+		if again := l.plan(text).Operations; !slices.Equal(again, started) {
+			t.Errorf("a second plan waits for %q, want %q", again, started)
+		}
+
+		for len(l.Sim.Nodes()) < 2 {
+			time.Sleep(l.WorldSecond())
+		}
+		managetest.Must(t, l.Ops.Cancel(t.Context(), "test", started[0]))
+		l.wait(started[0], fleet.Cancelled)
+		time.Sleep(600 * l.WorldSecond())
+		l.wantRefusal(fleet.Refused, "--type cpx32")
+		faults, _, err := health.Check(t.Context(), l.Ops, l.ClusterRecord(t))
+		if !slices.ContainsFunc(faults, func(f fleet.Fault) bool { return f.Check == fleet.FaultSpec }) {
+			t.Errorf("health has the faults %+v, %v", faults, err)
+		}
+		l.changeAndWait(`"type": "cpx32"`)
+		l.wantLedger("-1 cpx22 fsn1", "2 cpx32 fsn1")
+	})
+}
+
+func TestFilesReplaceADeletedLoadBalancerAndSayThatLocationsMoveNothing(t *testing.T) {
+	inCluster(t, 1, func(t *testing.T, l *lab) {
+		if p := l.plan(strings.Replace(clusterFile("cpx22", 1), "fsn1, ", "", 1)); len(p.Warnings) != 1 {
+			t.Errorf("new locations give the warnings %+v", p.Warnings)
+		}
+
+		l.wantRefusedAt(files(strings.Replace(clusterFile("cpx22", 1), "hel1", "sin", 1)), "sin")
+
+		path := fmt.Sprint("/load_balancers/", l.Sim.Cloud.LoadBalancers(operationtest.CloudToken)[0].ID)
+		managetest.Must(t, l.Sim.Cloud.Call(operationtest.CloudToken, "DELETE", path, nil, nil))
+		l.ClockOffset.Add(int64(time.Hour))
+		_ = l.Reconciler.KeepBalancers(t.Context()) // it reports the loss
+		l.applyAndWait(clusterFile("cpx22", 1))
+		all := l.Sim.Cloud.LoadBalancers(operationtest.CloudToken)
+		if endpoint := l.ClusterRecord(t).Endpoint; len(all) != 1 || endpoint != fleet.EndpointAt(all[0].PublicNet.IPv4.IP) {
+			t.Errorf("the endpoint is %s, with %d load balancers", endpoint, len(all))
+		}
 	})
 }
 

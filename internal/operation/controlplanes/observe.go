@@ -8,6 +8,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/clusterspec"
 	"github.com/talos-manager/talos-manager/internal/fleet/placement"
+	"github.com/talos-manager/talos-manager/internal/manage/cloudproject"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/cloud"
 	"github.com/talos-manager/talos-manager/internal/operation/etcd"
@@ -27,6 +28,9 @@ func (ch *Changer) observe(ctx context.Context, p *Plan, servers []fleet.Server,
 	nodes := lists.Filter(servers, func(s fleet.Server) bool { return s.IsNode() })
 	view := ch.Etcd.Inspect(ctx, c, nodes)
 	if view.Problem != "" && !view.Alarmed {
+		if err := ch.checkRecordsAreCurrent(ctx, p); err != nil {
+			return nil, err
+		}
 		return nil, fleet.Errorf(fleet.Refused, "etcd of cluster %s has no quorum, so nothing is ordered: %s", c.Name, view.Problem).
 			WithCause(fleet.Cause{Code: fleet.CodeEtcd}).
 			WithHint("find the cause: %s. If most control planes are lost for good: %s",
@@ -49,6 +53,20 @@ func (ch *Changer) observe(ctx context.Context, p *Plan, servers []fleet.Server,
 	}
 	slices.SortFunc(members, func(a, b clusterspec.Member) int { return fleet.CompareNames(a.Name, b.Name) })
 	return members, nil
+}
+
+// checkRecordsAreCurrent tells a lost quorum from records that lack the running control planes, as after a restore.
+func (ch *Changer) checkRecordsAreCurrent(ctx context.Context, p *Plan) error {
+	project, err := cloudproject.Open(ctx, ch.Store, ch.Servers.Drivers, p.Spec.AccountID)
+	if err != nil {
+		return err
+	}
+	unknown := project.CheckAllKnown(ctx, ch.Now())
+	if fleet.KindOf(unknown) != fleet.Refused {
+		return nil
+	}
+	return fleet.Errorf(fleet.Refused, "nothing is ordered: %w", unknown).
+		WithHint("if they are nodes of %s, adopt them: %s", p.cluster.Name, fleet.AdoptAdvice(p.cluster.Name))
 }
 
 // observeOrders notes the unfilled orders, and returns the server that waits for a third control plane.

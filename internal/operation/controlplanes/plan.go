@@ -81,6 +81,9 @@ func (ch *Changer) Plan(ctx context.Context, c fleet.Cluster, options verb.Contr
 			return nil, err
 		}
 	}
+	if saved.Exists() && !slices.Equal(saved.ControlPlanes.Locations, p.Spec.ControlPlanes.Locations) && len(p.Staying) > 0 {
+		p.warnings = append(p.warnings, "The new locations apply only to new servers, and do not move "+fleet.JoinAnd(namesOf(p.Staying))+".")
+	}
 	if err := ch.planEndpoint(ctx, p); err != nil {
 		return nil, err
 	}
@@ -134,7 +137,16 @@ func (ch *Changer) planPurchases(ctx context.Context, p *Plan, account fleet.Acc
 	if err != nil {
 		return err
 	}
-	if p.each, err = cloud.HighestPrice(catalog, spec.Type, spec.Locations...); err != nil || p.purchases() == 0 {
+	if p.each, err = cloud.HighestPrice(catalog, spec.Type, spec.Locations...); err != nil {
+		return err
+	}
+	offers, err := catalog.FindOffers(spec.Type, spec.Locations)
+	for _, o := range offers { // otherwise the mistake would show only in a repair
+		if err := p.cluster.CheckNewServer(fleet.ControlPlane, account.ID, o.Location, o.Zone); err != nil {
+			return fleetfile.AtField("locations", err)
+		}
+	}
+	if err != nil || p.purchases() == 0 {
 		return err
 	}
 	if err := project.CheckAllKnown(ctx, ch.Now()); err != nil { // the records may be older than the control planes

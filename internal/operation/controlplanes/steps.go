@@ -27,6 +27,7 @@ const (
 type work struct {
 	Cluster       string                 `json:"cluster"`
 	AccountID     string                 `json:"account"`
+	Endpoint      string                 `json:"endpoint"` // before the change
 	Spec          fleet.ControlPlaneSpec `json:"spec"`
 	Each          fleet.Price            `json:"each,omitzero"`
 	Unfilled      []string               `json:"unfilled,omitempty"` // IDs of the orders that it cancels
@@ -85,8 +86,12 @@ func (ch *Changer) saveWork(ctx context.Context, run *workflow.Run, req request)
 	}
 
 	w := p.work()
-	if wasShown := !req.Options.Yes || run.Operation().Losses != nil; wasShown { // otherwise each removal asks
+	if wasShown := !req.Options.Yes || run.Operation().Losses != nil; wasShown {
 		w.Losses = confirmed
+	} else if needed := p.Describe().Consent; len(needed.Claims)+len(needed.Workloads) > 0 {
+		lost := fleet.JoinTruncated(slices.Concat(needed.Claims, needed.Workloads), 10)
+		return fleet.Errorf(fleet.Refused, "nothing was ordered or deleted: --yes does not confirm the loss of %s", lost).
+			WithHint("move them to other nodes first. To give them up, repeat the command without --yes")
 	}
 	err = ch.Store.Edit(ctx, "save the spec of "+w.Cluster, nil, func(e *store.Edit) error {
 		err := e.ChangeClusterSpec(ctx, req.Cluster.ID, func(spec *fleet.ClusterSpec) { *spec = p.Spec })
@@ -99,12 +104,12 @@ func (ch *Changer) saveWork(ctx context.Context, run *workflow.Run, req request)
 	if err != nil {
 		return err
 	}
-	run.SetOutcome(w.Cluster + " has " + fleet.FormatCount(w.Spec.Count, "control plane"))
 	return workKey.Set(ctx, run, w)
 }
 
 func (p *Plan) work() work {
 	w := work{Cluster: p.cluster.Name, AccountID: p.Spec.AccountID, Spec: p.Spec.ControlPlanes, Each: p.each}
+	w.Endpoint = p.cluster.Endpoint
 	w.Unfilled = lists.Map(p.unfilled, func(o fleet.Order) string { return o.ID })
 	w.Remove = lists.Map(p.Remove, func(m clusterspec.Member) server { return server{m.ID, m.Name} })
 	w.Add = lists.Map(p.Add, func(locations []string) newServer { return newServer{fleet.NewID(), locations} })
@@ -158,7 +163,14 @@ func (ch *Changer) replace(ctx context.Context, run *workflow.Run, w work) error
 			return err
 		}
 	}
-	return nil
+
+	c, err := ch.Store.Cluster(ctx, run.Operation().ClusterID)
+	outcome := w.Cluster + " has " + fleet.FormatCount(w.Spec.Count, "control plane")
+	if c.Endpoint != w.Endpoint {
+		outcome += ", and the new endpoint " + c.Endpoint + ". To update your kubeconfig: " + fleet.Command("up", w.Cluster).Command
+	}
+	run.SetOutcome(outcome)
+	return err
 }
 
 // destroy returns nil once a control plane is gone. Its removal starts when mayStart returns nil.

@@ -117,18 +117,22 @@ func (a *applier) stageControlPlanes(ctx context.Context, c fleet.Cluster, old, 
 			fleet.Errorf(fleet.Refused, "cluster %s is running without a private network", c.Name).
 				WithHint("remove this line: a network can only be created with its cluster"))
 	}
-	addsBalancer := spec.CreateLoadBalancer && c.LoadBalancer == ""
-	isUnchanged := reflect.DeepEqual(spec.ControlPlanes, old.ControlPlanes) && !addsBalancer
+	isUnchanged := reflect.DeepEqual(spec.ControlPlanes, old.ControlPlanes) && (!spec.CreateLoadBalancer || c.LoadBalancer != "")
 	switch active, err := a.controlPlanes.Active(ctx, c.ID); {
-	case err != nil, active != "" && spec.Equal(a.before.storedSpecs[c.ID]):
+	case err != nil:
 		return err
+	case active != "" && spec.Equal(a.before.storedSpecs[c.ID]):
+		a.plan.Operations = append(a.plan.Operations, active) // a repeated apply waits for it, too
+		a.warn("cloud.controlPlanes", fleet.Errorf(fleet.Invalid, "the control planes of %s are still being changed", c.Name).
+			WithHint("follow it: %s", fleet.Command("operation logs", active, "--follow")))
+		return nil
 	case active != "":
 		return fleet.Errorf(fleet.Conflict, "the control planes of %s are being changed (operation %s)", c.Name, active).
 			WithHint("wait for it, or cancel it: %s", fleet.Command("operation cancel", active))
 	}
 
 	options, outdated := a.controlPlaneOptions(ctx, c, old, spec)
-	options.CreateLoadBalancer = addsBalancer
+	options.CreateLoadBalancer = spec.CreateLoadBalancer && (c.LoadBalancer == "" || c.BalancerStatus().Gone)
 	p, err := a.controlPlanes.Plan(ctx, a.before.Clusters[c.ID], options)
 	switch {
 	case err != nil && isUnchanged && options.Lost+options.Type == "":
@@ -146,6 +150,10 @@ func (a *applier) stageControlPlanes(ctx context.Context, c fleet.Cluster, old, 
 	}
 	if !p.IsEmpty() {
 		a.addControlPlanePlan(c, p)
+		return nil
+	}
+	for _, text := range p.Describe().Warnings {
+		a.warn("cloud.controlPlanes", fleet.Errorf(fleet.Invalid, "%s", text))
 	}
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/clusterspec"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/fleetfile"
 	"github.com/talos-manager/talos-manager/internal/manage"
@@ -36,7 +37,11 @@ func (a *applier) stageCreation(
 			return fleet.Errorf(fleet.Conflict, "cluster %s is still being created", c.Name).
 				WithHint("change its control planes once it runs. To follow it: %s", fleet.Command("up", c.Name))
 		}
-		return nil
+		active, err := a.m.Store.Operations(ctx, store.OperationFilter{ClusterID: c.ID, Kind: verb.Order.Kind, Active: true})
+		for _, op := range active { // a repeated apply waits for it, too
+			a.plan.Operations = append(a.plan.Operations, op.ID)
+		}
+		return err
 	}
 
 	project, catalog, err := a.orders.OpenProject(ctx, account)
@@ -192,9 +197,6 @@ func (a *applier) impliedParts(c fleet.Cluster, doc fleetfile.Cluster) []string 
 	}
 	l := fileLayer{fleet.ScopeCluster, c.ID, ""}
 	paths := []string{l.variablePath(fleet.NodeNetworkVariable), l.patchPath(machineconfig.FlannelPatch)}
-	if doc.Cloud == nil {
-		return paths
-	}
 	recipes, _ := manage.RecipePatches(c.ConfigFormVersion(), setupOf(doc, true)) // staging reports a bad version
 	return append(paths, lists.Map(recipes, func(p fleet.Patch) string { return l.patchPath(p.Name) })...)
 }

@@ -85,6 +85,10 @@ func (r *Reconciler) refreshPowerStates(ctx context.Context, down []notReadyServ
 			failedAccounts[s.AccountID] = true
 			continue
 		}
+		if err != nil && s.Provider == fleet.HetznerCloud { // it was deleted; the next regular sync may be far off
+			_, err := r.Sync(queryCtx, s.AccountID)
+			errs, failedAccounts[s.AccountID] = append(errs, err), true
+		}
 		delay := max(powerRequeryInterval, time.Duration(len(down))*powerQuerySpacing)
 		if s.justFailed {
 			delay = firstPowerRequeryDelay
