@@ -79,7 +79,7 @@ func Decide(f Facts) (c Change, err error) {
 		case !m.IsOwned:
 			return Change{}, fleet.Errorf(fleet.Refused, "control plane %s cannot be replaced: the manager did not create it", m.Name).
 				WithHint("if the record was lost in a restore, adopt it: %s. Otherwise add a control plane, and remove this one: %s",
-					fleet.Command("orphan adopt", m.Name), fleet.Command("server leave", m.Name))
+					fleet.Command("account leftovers", "", "--take-over", m.Name), fleet.Command("server leave", m.Name))
 		default:
 			outdated = append(outdated, m)
 		}
