@@ -69,14 +69,7 @@ func (d *diagnosis) describeFaults(faults []fleet.Fault) Cause {
 
 	switch detail := first.Detail; {
 	case first.Check == fleet.FaultEndpoint:
-		c.Kind, c.Impact, c.Fact, c.Since = KindEndpoint, impactNoEndpoint, "The endpoint "+d.cluster.Endpoint+" has been unreachable", first.Since
-		c.Meaning = "The control planes are reachable, so the address does not route to them. Check its DNS record or load balancer."
-		c.Remedies = []Remedy{newRemedy("Change endpoint", "No node reboots.", fleet.Command("cluster endpoint", d.cluster.Name, "https://HOST:6443"))}
-		if d.cluster.BalancerStatus().Gone {
-			c.Meaning = "Its load balancer was deleted at Hetzner. A new one has another address."
-			create := fleet.Command("cluster endpoint", d.cluster.Name, "--create-load-balancer")
-			c.Remedies = slices.Insert(c.Remedies, 0, newRemedy("Create a load balancer", "Shows its cost first.", create))
-		}
+		d.describeEndpoint(&c, first)
 	case strings.HasPrefix(first.Check, fleet.FaultGroup+" "):
 		c.isPoolHold, c.Fact, c.Remedies = true, describeFault(first), d.remediesOfHint(first)
 	case first.Check == fleet.FaultTaint:
@@ -247,4 +240,17 @@ func (d *diagnosis) describeRestoreTest(c *Cause, f fleet.Fault) {
 	for i := range c.Remedies {
 		c.Remedies[i].Label = "Run restore test"
 	}
+}
+
+func (d *diagnosis) describeEndpoint(c *Cause, f fleet.Fault) {
+	c.Kind, c.Impact, c.Since = KindEndpoint, impactNoEndpoint, f.Since
+	c.Fact = "The endpoint " + d.cluster.Endpoint + " has been unreachable"
+	c.Meaning = "The control planes are reachable, so the address does not route to them. Check its DNS record or load balancer."
+	if d.cluster.BalancerStatus().Gone {
+		c.Meaning = "Its load balancer was deleted at Hetzner. A new one has another address."
+		create := fleet.Command("cluster endpoint", d.cluster.Name, "--create-load-balancer")
+		c.Remedies = []Remedy{newRemedy("Create a load balancer", "Shows its cost first.", create)}
+	}
+	change := fleet.Command("cluster endpoint", d.cluster.Name, "https://HOST:6443")
+	c.Remedies = append(c.Remedies, newRemedy("Change endpoint", "No node reboots.", change))
 }

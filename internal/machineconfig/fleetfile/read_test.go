@@ -270,8 +270,7 @@ func TestMistakesAreNamedWithTheirLine(t *testing.T) {
 
 func TestAMissingFieldIsExplained(t *testing.T) {
 	for text, want := range map[string]string{
-		"{kind: Cluster, name: a, cloud: {}}": "add controlPlanes: the Cloud servers that run the control plane",
-		"{kind: Account, name: a}":            "add provider: hetzner_cloud or hetzner_robot or manual",
+		"{kind: Account, name: a}": "add provider: hetzner_cloud or hetzner_robot or manual",
 	} {
 		if _, err := readString(text); fleet.HintOf(err) != want {
 			t.Errorf("%s: the hint is %q", text, fleet.HintOf(err))

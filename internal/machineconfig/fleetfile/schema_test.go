@@ -100,7 +100,7 @@ func TestTheSchemaRejectsMistakes(t *testing.T) {
 	validate := newValidator(t)
 	for text, want := range map[string]string{
 		"{kind: Cluster, name: a, endpoint: e, endpont: e}":                    "'endpont' not allowed",
-		"{kind: Cluster, name: a}":                                             "missing property 'endpoint'",
+		"{kind: Cluster, name: a, cloud: {}}":                                  "missing property 'controlPlanes'",
 		"{kind: Cluster, name: a, endpoint: e, policy: {nodes: -1}}":           "/policy/nodes",
 		"{kind: Cluster, name: a, endpoint: e, diskPolicy: wipe}":              "/diskPolicy",
 		"{kind: Server, name: a, role: master}":                                "must be one of 'controlplane', 'worker'",

@@ -1,19 +1,26 @@
 package controlplanes_test
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"filippo.io/age"
+
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 	"github.com/talos-manager/talos-manager/internal/manage/managetest"
+	"github.com/talos-manager/talos-manager/internal/manage/patches"
 	"github.com/talos-manager/talos-manager/internal/operation/health"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
+	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
@@ -80,6 +87,11 @@ func TestAnExportStaysValidThroughARepairAndCanBeCopied(t *testing.T) {
 		export := l.export()
 		l.wantEmptyPlan(export)
 		l.wantEmptyPlan(clusterFile("cpx22", 3))
+		for _, o := range managetest.OK(l.Store.Orders(t.Context(), store.OrderFilter{}))(t) {
+			if o.GroupID != "" { // a replica of an earlier release would repair or delete it
+				t.Errorf("%s is in a node pool", o.Name)
+			}
+		}
 
 		l.deleteAtHetzner("1")
 		l.applyAndWait(export)
@@ -93,6 +105,9 @@ func TestAnExportStaysValidThroughARepairAndCanBeCopied(t *testing.T) {
 		copied := strings.Replace(clusterFile("cpx22", 1), "prod", "stage", 1)
 		l.wantRefusedAt(files(copied+"secrets: |\n  "+strings.ReplaceAll(string(prod.Secrets), "\n", "\n  ")), "secrets:")
 		l.wantRefusedAt(files(strings.Replace(copied, "createLoadBalancer: true", "", 1)+"endpoint: "+prod.Endpoint), "endpoint:")
+		backups := fmt.Sprintf("backups: {to: %q, recipient: %s}", t.TempDir(), managetest.OK(age.GenerateX25519Identity())(t).Recipient())
+		l.applyAndWait(clusterFile("cpx22", 3) + backups)
+		l.wantRefusedAt(files(copied+backups), "backups:")
 		l.applyAndWait(copied)
 		stage := managetest.OK(l.Store.Cluster(t.Context(), "stage"))(t)
 		if slices.Equal(stage.Secrets, prod.Secrets) || stage.Endpoint == prod.Endpoint || stage.CloudNetwork != "stage" {
@@ -178,6 +193,52 @@ func TestFilesReplaceADeletedLoadBalancerAndSayThatLocationsMoveNothing(t *testi
 		all := l.Sim.Cloud.LoadBalancers(operationtest.CloudToken)
 		if endpoint := l.ClusterRecord(t).Endpoint; len(all) != 1 || endpoint != fleet.EndpointAt(all[0].PublicNet.IPv4.IP) {
 			t.Errorf("the endpoint is %s, with %d load balancers", endpoint, len(all))
+		}
+	})
+}
+
+// busyDriver calls work whenever a plan lists the project's servers.
+type busyDriver struct {
+	provider.ResourceDriver
+	work func()
+}
+
+func (d busyDriver) List(ctx context.Context) (provider.Listing, error) {
+	d.work()
+	return d.ResourceDriver.List(ctx)
+}
+
+func TestABusyClusterDoesNotFailTheApplyOfAnother(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		other := client.NewCluster{Name: "busy", Endpoint: "https://192.0.2.1:6443"}
+		managetest.OK(l.Manager.CreateCluster(t.Context(), "test", other))(t)
+		var changes atomic.Int32
+		l.WrapDriver = func(d provider.Driver) provider.Driver {
+			return busyDriver{d.(provider.ResourceDriver), func() {
+				patch := fleet.Patch{Name: fmt.Sprint("p", changes.Add(1)), Text: managetest.SysctlPatch("a.b", "1")}
+				_, _ = l.Manager.AddPatch(t.Context(), "test", managetest.ClusterLayer("busy"), patch, -1, patches.SaveOptions{})
+			}}
+		}
+		l.applyAndWait(clusterFile("cpx22", 1))
+		l.wantLedger("1 cpx22 fsn1")
+		records := managetest.OK(l.Manager.Renderer.Records(t.Context()))(t)
+		if busy, _ := records.FindCluster("busy"); len(records.Layer(fleet.ScopeCluster, busy.ID).Patches) < 2 {
+			t.Error("the other cluster did not change during both the plan and the apply")
+		}
+	})
+}
+
+func TestAReaderCanPlanACloudCluster(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		reader := &rights.Caller{Person: "ben", Rights: rights.Set{{Level: rights.Level{Role: rights.Reader}}}}
+		ctx := rights.WithCaller(t.Context(), reader)
+		text := clusterFile("cpx22", 3) + "addons: [{name: metrics-server}]"
+		if p := managetest.OK(l.Files.Plan(ctx, files(text)))(t); len(p.Refusals) > 0 || p.Consent.Monthly == "" {
+			t.Errorf("got the refusals %+v and the cost %q", p.Refusals, p.Consent.Monthly)
+		}
+		wrong := files(strings.Replace(text, "server}", "server, version: 9.9.9}", 1))
+		if p := managetest.OK(l.Files.Plan(ctx, wrong))(t); len(p.Refusals) != 1 {
+			t.Errorf("an unknown version gives the refusals %+v", p.Refusals)
 		}
 	})
 }

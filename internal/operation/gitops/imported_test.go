@@ -158,7 +158,7 @@ func TestImportNamesEveryEditThatPlanNeeds(t *testing.T) {
 		note, refusal string
 		make          func(*fleetfile.Fleet)
 	}
-	endpoint := edit{"add endpoint: https://HOST:6443 to the Cluster", "use https://HOST:6443", func(f *fleetfile.Fleet) {
+	endpoint := edit{"add endpoint: https://HOST:6443 to the Cluster", "add endpoint: https://HOST:6443", func(f *fleetfile.Fleet) {
 		f.Clusters[0].Endpoint = "https://k8s.example.org:6443"
 	}}
 	names := edit{"replace each UUID with the server's name", "replace it with the server's name", func(f *fleetfile.Fleet) {

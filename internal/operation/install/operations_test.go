@@ -12,8 +12,10 @@ import (
 	"github.com/talos-manager/talos-manager/internal/operation/addons"
 	"github.com/talos-manager/talos-manager/internal/operation/cloud"
 	"github.com/talos-manager/talos-manager/internal/operation/cluster"
+	"github.com/talos-manager/talos-manager/internal/operation/controlplanes"
 	"github.com/talos-manager/talos-manager/internal/operation/firewalls"
 	"github.com/talos-manager/talos-manager/internal/operation/node"
+	"github.com/talos-manager/talos-manager/internal/operation/teardown"
 )
 
 // Verbs refer to steps by name, so a misspelt name would silently match nothing.
@@ -22,8 +24,8 @@ func TestVerbsAndDefinitionsAgree(t *testing.T) {
 	r := operation.New(operation.Env{Renderer: &patches.Renderer{}})
 	fw := firewalls.New(r)
 	o := New(r, cluster.New(r, fw), fw)
-	node.New(r, fw)
-	cloud.New(o.Runner, &manage.Manager{}, nil, o)
+	teardown.Register(r, fw, node.New(r, fw))
+	controlplanes.New(r, cloud.New(o.Runner, &manage.Manager{}, nil, o), nil)
 	addons.New(r, nil)
 	definitions := o.Definitions()
 	if len(definitions) != len(verb.All()) {
