@@ -219,7 +219,7 @@ func TestABusyClusterDoesNotFailTheApplyOfAnother(t *testing.T) {
 				_, _ = l.Manager.AddPatch(t.Context(), "test", managetest.ClusterLayer("busy"), patch, -1, patches.SaveOptions{})
 			}}
 		}
-		l.applyAndWait(clusterFile("cpx22", 1))
+		l.applyAndWait(strings.ReplaceAll(clusterFile("cpx22", 1), "true", "false"))
 		l.wantLedger("1 cpx22 fsn1")
 		records := managetest.OK(l.Manager.Renderer.Records(t.Context()))(t)
 		if busy, _ := records.FindCluster("busy"); len(records.Layer(fleet.ScopeCluster, busy.ID).Patches) < 2 {
