@@ -31,6 +31,10 @@ func (s *Store) ResetCluster(ctx context.Context, c fleet.Cluster) error {
 		if _, err := t.ExecContext(ctx, `DELETE FROM manager_addresses WHERE cluster_id = $1`, c.ID); err != nil {
 			return err
 		}
+		// Otherwise its export would order control planes again.
+		if _, err := t.ExecContext(ctx, `DELETE FROM cluster_specs WHERE cluster_id = $1`, c.ID); err != nil {
+			return err
+		}
 		if err := resetAddons(ctx, t, c.ID); err != nil {
 			return err
 		}
