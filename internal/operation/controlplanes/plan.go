@@ -225,7 +225,7 @@ func (ch *Changer) planRemovals(ctx context.Context, p *Plan, servers []fleet.Se
 	if err != nil {
 		return fleet.Errorf(fleet.Refused, "cannot tell which workloads depend on the control planes: %w", err).
 			WithCause(fleet.Cause{Code: fleet.CodeAPIUnreachable}).
-			WithHint("find the cause: %s", fleet.Command("cluster health", p.cluster.Name))
+			WithHint("if the API stays unreachable, find the cause: %s", fleet.Command("cluster health", p.cluster.Name))
 	}
 	p.impacts = snapshot.AssessInTurn(stop, stop.Gone...)
 	return nil
