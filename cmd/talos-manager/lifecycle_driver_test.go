@@ -212,18 +212,22 @@ func (l *lifecycle) change(verify func() error, args ...string) {
 }
 
 var (
-	commandHint = regexp.MustCompile(`talos-manager (operation retry \w+|server rescue \S+)`)
-	giveUpHint  = regexp.MustCompile(`power it off and unassign it first: talos-manager server assign (\S+)`)
+	commandHint    = regexp.MustCompile(`talos-manager (operation retry \w+|server rescue \S+)`)
+	rolledBackHint = regexp.MustCompile(`(?s)rolled\s+back\s+automatically.*operation approve (\w+) --answer`)
+	giveUpHint     = regexp.MustCompile(`power it off and unassign it first: talos-manager server assign (\S+)`)
 )
 
 // followHint does what the output of a failed command recommends.
 func (l *lifecycle) followHint(out string) {
+	question := rolledBackHint.FindStringSubmatch(out)
 	switch command, giveUp := commandHint.FindStringSubmatch(out), giveUpHint.FindStringSubmatch(out); {
 	case command != nil:
 		l.start(binaryPath(l.t), append(strings.Fields(command[1]), "--wait")...)()
 	case giveUp != nil:
 		l.powerOff(l.machines(giveUp[1])[0])
 		l.cli("server", "assign", giveUp[1], "--cluster=", "--force")
+	case question != nil && l.hadFault.Load(): // an installer whose connection broke is not run again without asking
+		l.start(binaryPath(l.t), "operation", "approve", question[1], "--answer", "retry")()
 	case strings.Contains(out, "within 15 minutes"):
 		l.linger(15 * time.Minute)
 	}
