@@ -3,6 +3,7 @@ package install
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
@@ -15,17 +16,20 @@ import (
 	"github.com/talos-manager/talos-manager/internal/operation/controlplanes"
 	"github.com/talos-manager/talos-manager/internal/operation/firewalls"
 	"github.com/talos-manager/talos-manager/internal/operation/node"
+	"github.com/talos-manager/talos-manager/internal/operation/nodepool"
 	"github.com/talos-manager/talos-manager/internal/operation/teardown"
 )
 
 // Verbs refer to steps by name, so a misspelt name would silently match nothing.
 func TestVerbsAndDefinitionsAgree(t *testing.T) {
 	t.Parallel()
-	r := operation.New(operation.Env{Renderer: &patches.Renderer{}})
+	r := operation.New(operation.Env{Renderer: &patches.Renderer{}, Now: time.Now})
 	fw := firewalls.New(r)
 	o := New(r, cluster.New(r, fw), fw)
 	teardown.Register(r, fw, node.New(r, fw))
-	controlplanes.New(r, cloud.New(o.Runner, &manage.Manager{}, nil, o), nil)
+	orders := cloud.New(o.Runner, &manage.Manager{}, nil, o)
+	controlplanes.New(r, orders, nil)
+	nodepool.New(r, &manage.Manager{}, orders)
 	addons.New(r, nil)
 	definitions := o.Definitions()
 	if len(definitions) != len(verb.All()) {
