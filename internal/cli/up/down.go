@@ -179,7 +179,7 @@ func (d *downRun) confirm(ctx context.Context) error {
 	for confirmed := (*client.ResourcePlan)(nil); ; {
 		preview, err := d.preview(ctx)
 		plan := d.planOf(preview)
-		if err != nil || confirmed != nil && slices.Equal(plan.Rows, confirmed.Rows) {
+		if err != nil || confirmed != nil && removeTheSame(plan, *confirmed) {
 			return err
 		}
 		if confirmed != nil {
@@ -193,6 +193,11 @@ func (d *downRun) confirm(ctx context.Context) error {
 		}
 		confirmed = &plan
 	}
+}
+
+// removeTheSame compares the questions only of an older manager, whose plans have no rows.
+func removeTheSame(a, b client.ResourcePlan) bool {
+	return slices.Equal(a.Rows, b.Rows) && (len(a.Rows) > 0 || a.Summary == b.Summary)
 }
 
 func (d *downRun) follow(ctx context.Context, op progress.Operation) (client.Operation, error) {

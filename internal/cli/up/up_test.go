@@ -228,3 +228,28 @@ func TestOnlyPromptsSpreadControlPlanes(t *testing.T) {
 		}
 	}
 }
+
+func TestDownNoticesAChangeWhileItsPromptIsOpen(t *testing.T) {
+	rows := []client.ResourceChange{{Name: "a"}, {Name: "b"}}
+	for _, c := range []struct {
+		why           string
+		before, after client.OperationPreview
+		same          bool
+	}{
+		{"the same question of an older manager", question("a"), question("a"), true},
+		{"another question of an older manager", question("a"), question("a and b"), false},
+		{"the same rows", planWith(rows, "x"), planWith(rows, "y"), true},
+		{"another row", planWith(rows[:1], "x"), planWith(rows, "x"), false},
+	} {
+		d := &downRun{}
+		if got := removeTheSame(d.planOf(c.before), d.planOf(c.after)); got != c.same {
+			t.Errorf("%s: same = %v", c.why, got)
+		}
+	}
+}
+
+func question(text string) client.OperationPreview { return client.OperationPreview{Question: text} }
+
+func planWith(rows []client.ResourceChange, summary string) client.OperationPreview {
+	return client.OperationPreview{Plan: &client.ResourcePlan{Summary: summary, Rows: rows}}
+}
