@@ -107,6 +107,7 @@ func (c *failureCache) record(now time.Time, problem string) {
 	c.at, c.problem = now, problem
 }
 
+// MeetsVersion reports whether version is the wanted release, or belongs to the wanted minor version. Any meets "".
 func MeetsVersion(version, wanted string) bool {
 	tag := fleet.ReleaseTag(wanted)
 	return wanted == "" || version == tag || machineconfig.IsMinor(wanted) && fleet.SameMinor(version, tag)

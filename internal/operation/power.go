@@ -51,6 +51,7 @@ func QueryPower(ctx context.Context, r *Runner, s fleet.Server) (fleet.Power, er
 	return driver.Power(ctx, s.ProviderID)
 }
 
+// SendReset asks the provider to reset a server, and waits while the provider is busy with it.
 func SendReset(ctx context.Context, r *Runner, run *workflow.Run, s fleet.Server, driver provider.Driver, kind provider.Reset) error {
 	if err := r.ResetServer(ctx, s, driver, kind); err != nil {
 		return r.WaitIfBusy(err, "server "+s.Name+" to be available")

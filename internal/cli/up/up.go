@@ -290,7 +290,9 @@ func (u *upRun) finish(ctx context.Context, h client.ClusterHealth) (err error) 
 		}
 		fmt.Fprintf(t, "  remove it\ttalos-manager down %s\n", u.cluster.Name)
 		if u.local != nil {
-			fmt.Fprintf(t, "  admin password\t%s\n", u.local.PasswordFile())
+			if _, err := os.Stat(u.local.PasswordFile()); err == nil { // the user may have deleted it
+				fmt.Fprintf(t, "  admin password\t%s\n", u.local.PasswordFile())
+			}
 			fmt.Fprintf(t, "  move the manager\ttalos-manager move USER@SERVER --host NAME\n")
 			fmt.Fprintf(t, "Until then, only this machine has the cluster's keys: back up the data directory, %s\n", u.local.DataDir)
 		}

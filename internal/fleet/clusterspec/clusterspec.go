@@ -3,13 +3,13 @@
 package clusterspec
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/placement"
+	"github.com/talos-manager/talos-manager/internal/fleet/resourceplan"
 )
 
 // IsValidCount reports whether a spec can have that many control planes.
@@ -38,7 +38,7 @@ func Normalize(s fleet.ControlPlaneSpec) fleet.ControlPlaneSpec {
 
 // Describe returns "3 × cpx22 in fsn1, nbg1".
 func Describe(s fleet.ControlPlaneSpec) string {
-	return fmt.Sprintf("%d × %s in %s", s.Count, s.Type, strings.Join(s.Locations, ", "))
+	return resourceplan.DescribeSet(s.Count, s.Type, s.Locations)
 }
 
 // ForAPI converts a spec, and returns nil for the zero value.

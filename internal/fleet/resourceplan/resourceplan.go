@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/lists"
@@ -31,6 +32,16 @@ func Describe(serverType string, locations ...string) string {
 		return serverType + " in " + where
 	}
 	return serverType
+}
+
+// DescribeSet describes identical servers, such as "3 × cpx22 in fsn1, nbg1".
+func DescribeSet(count int, serverType string, locations []string) string {
+	return fmt.Sprintf("%d × %s in %s", count, serverType, strings.Join(locations, ", "))
+}
+
+// AutoRepairNote says what a node pool does with a node that is down for this long.
+func AutoRepairNote(after time.Duration) string {
+	return "Auto-repair: a node that is down for " + fleet.FormatDuration(after) + " is replaced, and its server deleted."
 }
 
 // Price rounds a price for a row. An unknown price stays unknown.

@@ -156,6 +156,7 @@ func (p *Project) sendResourceOrder(
 	return err
 }
 
+// CheckFirewallAllowsBalancer refuses a load balancer that the cluster's firewall would block.
 func CheckFirewallAllowsBalancer(ctx context.Context, s *store.Store, c *fleet.Cluster, name string) error {
 	firewall, err := s.Firewall(ctx, c.ID)
 	if err == nil && firewall.Settings.RestrictsKubernetes() {

@@ -24,7 +24,7 @@ type TeardownRequest struct {
 // Teardown sorts a project's resources for the destruction of a cluster.
 type Teardown struct {
 	Delete []provider.Resource // a network follows its load balancers
-	Stays  []provider.Resource // the cluster's other resources, and those that only it has used
+	Stays  []provider.Resource // the cluster's other resources, and resources that no other cluster has used
 }
 
 // PlanTeardown reads the project's resources. It changes nothing.

@@ -54,6 +54,19 @@ func HighestPrice(catalog provider.Catalog, serverType string, locations ...stri
 	return most, nil
 }
 
+// CheckFitsNetwork refuses locations in which new servers could not join the cluster's Cloud network.
+func CheckFitsNetwork(
+	catalog provider.Catalog, c fleet.Cluster, role fleet.Role, accountID, serverType string, locations []string,
+) error {
+	offers, err := catalog.FindOffers(serverType, locations)
+	for _, o := range offers {
+		if err := c.CheckNewServer(role, accountID, o.Location, o.Zone); err != nil {
+			return fleetfile.AtField("locations", err)
+		}
+	}
+	return err
+}
+
 // OpenProject returns the project of an account that need not be stored, and its types and prices.
 func (o *Operations) OpenProject(ctx context.Context, a fleet.Account) (*cloudproject.Project, provider.Catalog, error) {
 	driver, err := manage.DriverOf(ctx, o.Manager.Drivers, a)

@@ -5,10 +5,10 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/resourceplan"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
@@ -34,7 +34,7 @@ func (o *Operations) workerBatch(ctx context.Context, q *Quote, catalog provider
 
 	note := "The workers join node pool " + q.pool.Name + "."
 	if after := q.pool.ReplaceAfter; after > 0 {
-		note += " Auto-repair: a node that is down for " + fleet.FormatDuration(after) + " is replaced, and its server deleted."
+		note += " " + resourceplan.AutoRepairNote(after)
 	}
 	q.facts = append(q.facts, note)
 	return b, err
@@ -93,6 +93,6 @@ func (q *Quote) growPool(ctx context.Context, e *store.Edit, actor, clusterID st
 	if err := e.UpdateWorkerGroup(ctx, g); err != nil {
 		return err
 	}
-	text := fmt.Sprintf("node pool %s of %s: %d × %s in %s", g.Name, q.Cluster, g.Count, g.Type, strings.Join(g.Locations, ", "))
+	text := fmt.Sprintf("node pool %s of %s: %s", g.Name, q.Cluster, resourceplan.DescribeSet(g.Count, g.Type, g.Locations))
 	return e.Audit(ctx, actor, "group.set", "cluster", clusterID, text)
 }

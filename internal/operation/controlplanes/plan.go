@@ -140,12 +140,8 @@ func (ch *Changer) planPurchases(ctx context.Context, p *Plan, account fleet.Acc
 	if p.each, err = cloud.HighestPrice(catalog, spec.Type, spec.Locations...); err != nil {
 		return err
 	}
-	offers, err := catalog.FindOffers(spec.Type, spec.Locations)
-	for _, o := range offers { // otherwise the mistake would show only in a repair
-		if err := p.cluster.CheckNewServer(fleet.ControlPlane, account.ID, o.Location, o.Zone); err != nil {
-			return fleetfile.AtField("locations", err)
-		}
-	}
+	// Also without a purchase: otherwise the mistake would show only in a repair.
+	err = cloud.CheckFitsNetwork(catalog, p.cluster, fleet.ControlPlane, account.ID, spec.Type, spec.Locations)
 	if err != nil || p.purchases() == 0 {
 		return err
 	}

@@ -160,12 +160,11 @@ func (p *Plan) describeSettings() []string {
 	case g.ReplaceAfter == 0:
 		all = append(all, "Auto-repair is disabled.")
 	default:
-		all = append(all, "Auto-repair: a node that is down for "+fleet.FormatDuration(g.ReplaceAfter)+
-			" is replaced, and its server deleted.")
+		all = append(all, resourceplan.AutoRepairNote(g.ReplaceAfter))
 	}
 	return all
 }
 
 func describeSpec(g fleet.GroupSpec) string {
-	return fmt.Sprintf("%d × %s in %s", g.Count, g.Type, strings.Join(g.Locations, ", "))
+	return resourceplan.DescribeSet(g.Count, g.Type, g.Locations)
 }

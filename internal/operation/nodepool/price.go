@@ -36,7 +36,7 @@ func (ps *Pools) planPrice(ctx context.Context, p *Plan, account fleet.Account) 
 	if err != nil {
 		return err
 	}
-	if err := checkFitsNetwork(ctx, driver, p.cluster, *g); err != nil {
+	if err := cloud.CheckFitsNetwork(catalog, p.cluster, fleet.Worker, g.AccountID, g.Type, g.Locations); err != nil {
 		return err
 	}
 	if err := p.checkVolumesCanFollow(ctx, driver); err != nil {
@@ -142,26 +142,4 @@ func (ps *Pools) nextPurchase(ctx context.Context, driver provider.Driver, c fle
 		Name:      fmt.Sprintf("%s-%d", prefix, highest+1), Cluster: c, AccountID: g.AccountID, Driver: project, Catalog: catalog,
 		Pool: g.NodeSettings,
 	}, err
-}
-
-// checkFitsNetwork refuses a pool whose new servers could not join the cluster's Cloud network.
-func checkFitsNetwork(ctx context.Context, driver provider.Driver, c fleet.Cluster, g fleet.WorkerGroup) error {
-	cloud, ok := driver.(provider.CloudDriver)
-	if !ok || c.CloudNetwork == "" {
-		return nil
-	}
-	catalog, err := cloud.Catalog(ctx)
-	if err != nil {
-		return err
-	}
-	for _, t := range catalog.Types {
-		for _, offer := range t.Offers {
-			if t.Name == g.Type && slices.Contains(g.Locations, offer.Location) {
-				if err := c.CheckNewServer(fleet.Worker, g.AccountID, offer.Location, offer.Zone); err != nil {
-					return err
-				}
-			}
-		}
-	}
-	return nil
 }

@@ -49,7 +49,7 @@ func (ps *Pools) Reconcile(id string) error {
 }
 
 // reconcile checks a pool, and starts what it needs. Any number of replicas may do that at once: a decision is only carried out
-// if the pool's members and settings are still those that it was made on.
+// if the pool's members and settings have not changed since.
 func (ps *Pools) reconcile(ctx context.Context, id string, maxGap time.Duration) error {
 	err := ps.check(ctx, id, maxGap)
 	if errors.Is(err, store.ErrStale) {
