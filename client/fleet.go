@@ -22,6 +22,18 @@ type FleetFiles struct {
 	Fingerprint string `json:"fingerprint,omitempty" doc:"fingerprint of the approved plan; the apply fails with a conflict if the plan has changed"`
 	ShareToken  bool   `json:"shareToken,omitempty" doc:"allow add-ons to store the Hetzner API token in their clusters"`
 	GroupConsent
+
+	Backups []BackupIdentity `json:"backups,omitempty" doc:"completes the documents of clusters that are about to be recovered"`
+}
+
+// BackupIdentity is what a backup says about its cluster. It fills in what the document of a new record omits.
+type BackupIdentity struct {
+	Cluster           string `json:"cluster"`
+	Secrets           string `json:"secrets" doc:"Talos secrets bundle"`
+	TalosVersion      string `json:"talosVersion,omitempty"`
+	KubernetesVersion string `json:"kubernetesVersion,omitempty"`
+	ConfigVersion     string `json:"configVersion,omitempty"`
+	Issuer            string `json:"issuer,omitempty" doc:"issuer of its service account tokens"`
 }
 
 // FleetPlan describes what applying files does. It contains no secrets.

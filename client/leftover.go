@@ -25,6 +25,9 @@ type Leftover struct {
 	Gross    string `json:"gross,omitempty"`
 	Currency string `json:"currency,omitempty"`
 	Next     string `json:"next" doc:"suggested action"`
+
+	Deletable  bool `json:"deletable,omitempty" doc:"a volume, load balancer or network that a cluster of this manager left"`
+	MayBeInUse bool `json:"mayBeInUse,omitempty" doc:"a cluster that may use it could not be asked"`
 }
 
 // IsServer reports whether DestroyLeftover can delete it.
@@ -49,6 +52,14 @@ type LeftoverConsent struct {
 	Name string `json:"name" doc:"the server's name as listed, to confirm the action"`
 }
 
+// LeftoverDeletion is the request for DeleteLeftover.
+type LeftoverDeletion struct {
+	Kind string `json:"kind" enum:"volume,load-balancer,network"`
+	Name string `json:"name" doc:"its name as listed, to confirm the deletion"`
+
+	IgnoreUnreachable bool `json:"ignoreUnreachable,omitempty" doc:"delete it although another cluster of the project cannot be asked"`
+}
+
 // Leftovers asks Hetzner what costs money and belongs to nobody.
 func (c *Client) Leftovers(ctx context.Context, f LeftoverFilter) (Leftovers, error) {
 	query := url.Values{}
@@ -66,4 +77,10 @@ func (c *Client) TakeOverLeftover(ctx context.Context, account, id string, yes L
 // DestroyLeftover takes over a server that is in no cluster, and starts its destruction.
 func (c *Client) DestroyLeftover(ctx context.Context, account, id string, yes LeftoverConsent) (Operation, error) {
 	return call[Operation](ctx, c, http.MethodPost, apiPath("/accounts/%s/leftovers/%s/destroy", account, id), nil, yes)
+}
+
+// DeleteLeftover deletes an orphaned resource that is Deletable. id is Hetzner's.
+func (c *Client) DeleteLeftover(ctx context.Context, account, id string, req LeftoverDeletion) error {
+	_, err := call[Ref](ctx, c, http.MethodPost, apiPath("/accounts/%s/leftovers/%s/delete", account, id), nil, req)
+	return err
 }

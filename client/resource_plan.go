@@ -14,7 +14,7 @@ type ResourcePlan struct {
 type ResourceChange struct {
 	Kind    string `json:"kind" doc:"server, control-plane, worker, network, load-balancer, volume, …"`
 	Name    string `json:"name" doc:"for a new server, the number is incremented if the name is taken by then"`
-	Action  string `json:"action" enum:"create,replace,adopt,cancel,wipe,detach,remove,delete,keep"`
+	Action  string `json:"action" enum:"create,replace,adopt,install,cancel,wipe,detach,remove,delete,keep"`
 	Before  string `json:"before,omitempty" doc:"like cpx22 in fsn1"`
 	After   string `json:"after,omitempty"`
 	Monthly Price  `json:"monthly,omitzero" doc:"its price afterwards, or until now if it is deleted; absent: unknown"`
@@ -25,10 +25,11 @@ const (
 	ActionCreate  = "create"
 	ActionReplace = "replace" // a new server is bought, and then this one is deleted
 	ActionAdopt   = "adopt"
-	ActionCancel  = "cancel" // an order without a server
-	ActionWipe    = "wipe"   // it leaves its cluster, and is still billed
-	ActionDetach  = "detach" // like ActionWipe, but it keeps its disks
-	ActionRemove  = "remove" // the record of something that no longer exists
+	ActionInstall = "install" // Talos overwrites a disk of an existing server
+	ActionCancel  = "cancel"  // an order without a server
+	ActionWipe    = "wipe"    // it leaves its cluster, and is still billed
+	ActionDetach  = "detach"  // like ActionWipe, but it keeps its disks
+	ActionRemove  = "remove"  // the record of something that no longer exists
 	ActionDelete  = "delete"
 	ActionKeep    = "keep"
 )

@@ -15,6 +15,7 @@ type EtcdSnapshot struct {
 	Revision int64     `json:"revision" doc:"etcd revision; higher is newer"`
 	Size     int64     `json:"size" doc:"bytes"`
 	MadeAt   time.Time `json:"madeAt"`
+	TakenAt  time.Time `json:"takenAt,omitzero" doc:"when its data was current; absent: unknown"`
 }
 
 // EtcdSnapshots lists a cluster's snapshots, newest first.
@@ -25,7 +26,17 @@ func (c *Client) EtcdSnapshots(ctx context.Context, cluster string) (List[EtcdSn
 // TakeEtcdSnapshot uploads a snapshot to recover the cluster from; it does not create one. file is the snapshot's file name.
 // Incomplete snapshots and snapshots of another cluster are rejected.
 func (c *Client) TakeEtcdSnapshot(ctx context.Context, cluster, file string, data io.Reader) (EtcdSnapshot, error) {
+	return c.UploadEtcdSnapshot(ctx, cluster, file, time.Time{}, data)
+}
+
+// UploadEtcdSnapshot is like TakeEtcdSnapshot for a snapshot whose age is known.
+func (c *Client) UploadEtcdSnapshot(
+	ctx context.Context, cluster, file string, takenAt time.Time, data io.Reader,
+) (EtcdSnapshot, error) {
 	q := queryParams{}.add("file", file)
+	if !takenAt.IsZero() {
+		q = q.add("takenAt", takenAt.UTC().Format(time.RFC3339))
+	}
 	return call[EtcdSnapshot](ctx, c, http.MethodPost, apiPath("/clusters/%s/etcd/snapshots", cluster), url.Values(q), data)
 }
 

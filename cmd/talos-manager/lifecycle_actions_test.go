@@ -160,7 +160,7 @@ func (c *clusterModel) recoverEtcd() {
 // backUp unpacks a new backup into the directory id, and then makes a change that a restore must undo.
 func (c *clusterModel) backUp(id string) {
 	c.kubectl("create", "configmap", "before-"+id)
-	c.cli("cluster", "backup", "plan", c.name, "--to", c.t.TempDir(), "--recipient", c.recipient, "--every", "24h")
+	c.cli("cluster", "backup", "plan", c.name, "--to", c.backupDir(), "--recipient", c.recipient, "--every", "24h")
 	c.cli("cluster", "backup", "now", c.name, "--wait")
 	c.cli("cluster", "backup", "get", c.name, "--identity", "age.key", "-d", id)
 	c.kubectl("create", "configmap", "after-"+id)
@@ -173,13 +173,17 @@ func (c *clusterModel) restoreEtcd(id string) {
 			c.markFaulty(n.Machine.Name) // a recovery is no planned work
 		}
 	}
-	c.change(func() error {
-		out, _ := c.start("kubectl", "--context", "admin@"+c.name, "get", "configmaps")()
-		if !strings.Contains(out, "before-"+id) || strings.Contains(out, "after-"+id) {
-			return fmt.Errorf("the objects are not those of the backup:\n%s", out)
-		}
-		return c.verifySize()
-	}, "cluster", "recover", c.name, "--snapshot", id+"/etcd.db", "--roll-back", "--yes", "--wait")
+	c.change(func() error { return c.verifyRestored(id) },
+		"cluster", "recover", c.name, "--snapshot", id+"/etcd.db", "--roll-back", "--yes", "--wait")
+}
+
+// verifyRestored checks that the cluster has the objects that backUp has saved.
+func (c *clusterModel) verifyRestored(id string) error {
+	out, _ := c.start("kubectl", "--context", "admin@"+c.name, "get", "configmaps")()
+	if !strings.Contains(out, "before-"+id) || strings.Contains(out, "after-"+id) {
+		return fmt.Errorf("the objects are not those of the backup:\n%s", out)
+	}
+	return c.verifySize()
 }
 
 // takeSpare moves the spare server into the cluster, from the other cluster if it is there.

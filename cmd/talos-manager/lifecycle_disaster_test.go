@@ -19,6 +19,7 @@ func runDisasterScenario(t *testing.T) {
 	c := l.clusters[1]
 	c.createWithoutCNI("--firewall")
 	l.step("up", func() { c.up(1, append(diskAnswer(c.dedicated), "--servers", c.dedicated.Name, "--firewall")...) })
+	l.step("lose the dedicated control plane", c.loseDedicatedControlPlane)
 	l.step("apply on a new manager", c.applyOnNewManager)
 	l.step("lose the cluster and the manager", c.recoverFromDisaster)
 }
@@ -29,7 +30,7 @@ func (c *clusterModel) canLoseEverything() bool {
 	return c.isUp() && c.dedicated != nil && !c.hasSpare && !hasOther
 }
 
-// recoverFromDisaster follows "All control planes are lost" in the manual, with the firewall on and a new manager address.
+// recoverFromDisaster takes the released way into a second record, with the firewall on and a new manager address.
 func (c *clusterModel) recoverFromDisaster() {
 	id, talos := fmt.Sprint(c.rand.Uint32()), c.nodes()[0].Talos
 	c.cli("cluster", "firewall", c.name, "on", "--manager", c.managerAddress().String(), "--yes", "--wait")
@@ -57,7 +58,7 @@ func (c *clusterModel) recoverFromDisaster() {
 	c.change(c.allNodes("the firewall", blocksByDefault), "server", "install", c.dedicated.Name, "--wipe", "--wait")
 	c.cli("cluster", "kubeconfig", c.name, "--merge", "--force")
 	c.restoreEtcd(id)
-	c.kubectl(append([]string{"delete", "--wait=false"}, lost...)...)
+	c.kubectl(append([]string{"delete", "--wait=false", "--ignore-not-found"}, lost...)...)
 }
 
 // managerAddress returns the address at which servers see the manager.

@@ -144,3 +144,10 @@ func (l *lifecycle) resumeClusters() {
 		}
 	}
 }
+
+// takeOwnership lets the manager delete what its predecessor has created.
+func (c *clusterModel) takeOwnership() {
+	c.wantExit(6, "--predecessor-stopped", "cluster", "take-ownership", c.name, "--yes")
+	c.cli(c.guideCommand("take-ownership prod --predecessor-stopped --wait", "--yes")...)
+	c.inherited = false
+}

@@ -68,6 +68,9 @@ var actions = []action[*clusterModel]{
 	{"restore the manager", 3, (*clusterModel).isUp, (*clusterModel).restoreManagerAtRandom},
 	{"apply on a new manager", 1, (*clusterModel).isUp, (*clusterModel).applyOnNewManager},
 	{"lose the cluster and the manager", 3, (*clusterModel).canLoseEverything, (*clusterModel).recoverFromDisaster},
+	{"lose all control planes", 3, (*clusterModel).canRecoverInPlace, (*clusterModel).loseControlPlanes},
+	{"lose all nodes", 2, (*clusterModel).canRecoverInPlace, (*clusterModel).loseAllNodes},
+	{"lose the dedicated control plane", 2, (*clusterModel).isUpOnMetal, (*clusterModel).loseDedicatedControlPlane},
 	{"move a server", 3, (*clusterModel).canTakeSpare, (*clusterModel).takeSpare},
 	{"down", 3, (*clusterModel).isUp, (*clusterModel).downAtRandom},
 	{"hung node", 3, (*clusterModel).hasPoolMember, (*clusterModel).hangPoolMember},
@@ -77,7 +80,7 @@ var actions = []action[*clusterModel]{
 	{"sold out", 1, (*clusterModel).isUp, (*clusterModel).abandonOrder},
 }
 
-// lifecycleRuns are the fixed runs. CI has four; the others run nightly.
+// lifecycleRuns are the fixed runs. CI has five; the others run nightly.
 var lifecycleRuns = []struct {
 	name string
 	need tier.Need
@@ -87,6 +90,7 @@ var lifecycleRuns = []struct {
 	{"production", tier.Lifecycle, runProductionScenario},
 	{"files", tier.Lifecycle, runFilesScenario},
 	{"applications", tier.Lifecycle, runApplicationsScenario},
+	{"recovery", tier.Lifecycle, runRecoveryScenario},
 	{"usage", tier.Nightly, runUsageScenario},
 	{"slow", tier.Nightly, runSlowNodesScenario},
 	{"own-cni", tier.Nightly, runOwnCNIScenario},

@@ -38,7 +38,7 @@ var actions = map[string]action{
 	"order cancel":       {"ORDER", "", "Cancel an order; an existing server stays and is billed", "prod-worker-4"},
 	"orphan list":        {"[ACCOUNT]", "", "List orphaned resources with their monthly cost", "cloud"},
 	"orphan adopt":       {"[ACCOUNT] NAME", "yes", "Adopt an orphaned server, which keeps running", "prod-worker-4"},
-	"orphan delete":      {"[ACCOUNT] NAME", "yes wait timeout", "Delete an orphaned server", "prod-worker-4 --wait"},
+	"orphan delete":      {"[ACCOUNT] NAME", "yes wait timeout ignore-unreachable", "Delete an orphaned server, volume, load balancer or network", "prod-worker-4 --wait"},
 	"server poweron":     {"SERVER...", allFlags, "Power on servers", "worker-1 --wait"},
 	"server poweroff":    {"SERVER...", allFlags, "Cut the power of servers, without draining them", "worker-1"},
 	"server power-cycle": {"SERVER...", allFlags, "Hard-reset servers, without draining them", "worker-1 --wait"},

@@ -119,7 +119,12 @@ func findBackup(ctx context.Context, c *client.Client, cluster, ref string) (cli
 	if err != nil {
 		return client.Backup{}, err
 	}
-	for _, b := range l.Items {
+	return chooseBackup(l.Items, cluster, ref)
+}
+
+// chooseBackup is like findBackup for a list that is sorted newest first.
+func chooseBackup(all []client.Backup, cluster, ref string) (client.Backup, error) {
+	for _, b := range all {
 		if ref == "" || b.ID == ref || b.Name == path.Base(ref) {
 			return b, nil
 		}
@@ -184,46 +189,6 @@ snapshot. Nothing is kept on the local machine.`,
 	return cmd
 }
 
-func (p *program) backupGet() *cobra.Command {
-	var id, key, directory string
-	cmd := &cobra.Command{
-		Use: "download CLUSTER --identity FILE", Short: "Download a backup and extract it to a directory",
-		Long: `Download a backup, decrypt it, and extract it to a directory: etcd.db, secrets.yaml, about.json and the
-control plane machine configs. To restore etcd from it: talos-manager cluster recover CLUSTER --snapshot etcd.db`,
-		Example: "  talos-manager cluster backup download prod --identity backups.key -d prod-backup", Args: expectArgs("CLUSTER"), ValidArgsFunction: p.completeArgs(clusterNames, false),
-		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			identity, err := p.readIdentityFile(key)
-			if err != nil {
-				return err
-			}
-			b, err := findBackup(ctx, c, args[0], id)
-			if err != nil {
-				return err
-			}
-			into := cmp.Or(directory, strings.TrimSuffix(b.Name, ".tar.age"))
-			if err := os.Mkdir(into, 0o700); err != nil {
-				return fleet.Errorf(fleet.Conflict, "%w", err).WithHint("specify a new directory with -d")
-			}
-			file, err := downloadBackup(ctx, c, args[0], b)
-			if err == nil {
-				defer file.Close()
-				_, _, err = extractBackup(file, identity, into)
-			}
-			if err != nil {
-				return errors.Join(clierr.WithFileName(b.Name, err), os.RemoveAll(into))
-			}
-			p.Notef("%s contains the backup from %s, including the cluster's unencrypted secrets: delete it when you are done", into, b.At.Local().Format(term.LayoutWithZone))
-			return nil
-		}),
-	}
-	addBackupFlag(cmd, &id)
-	cmd.Flags().StringVar(&key, "identity", "", "the recipient's private key file")
-	cmd.Flags().StringVarP(&directory, "dir", "d", "", "directory to create; default: the backup's name")
-	must(cmd.MarkFlagRequired("identity"))
-	must(cmd.MarkFlagFilename("identity"))
-	return cmd
-}
-
 // createUnlinkedTemp returns a temporary file for secret or large data that disappears when it is closed.
 func createUnlinkedTemp() (*os.File, error) {
 	file, err := os.CreateTemp("", "talos-manager-backup-")
@@ -278,7 +243,7 @@ func extractBackup(from io.Reader, identity []byte, dir string) (facts snapshot.
 		if !filepath.IsLocal(f.Name) {
 			return fleet.Errorf(fleet.Invalid, "unexpected file %q in the backup", f.Name)
 		}
-		isSnapshot := f.Name == "etcd.db"
+		isSnapshot := f.Name == backup.SnapshotFile
 		if !isSnapshot {
 			otherFiles = append(otherFiles, f.Name)
 		}

@@ -118,6 +118,8 @@ or %s, or else to ~/%s.`, kind.long, kind.envVar, strings.Join(kind.homePath, "/
 			}
 			if kind.api == "kubernetes" {
 				p.warnIfEndpointDown(ctx, c, args[0])
+			} else {
+				p.warnIfTalosClosed(ctx, c, args[0])
 			}
 			if slices.Contains(request.As, "os:reader") || slices.Contains(request.As, "os:operator") {
 				p.Notef("warning: its holder can read the join token and the Secrets of inline manifests")
@@ -157,6 +159,16 @@ func (k credentialKind) addOwnRoleHint(err error, cluster string) error {
 		e.Hint = "use your own role: " + way.Command + ". Or " + e.Hint
 	}
 	return err
+}
+
+// warnIfTalosClosed warns if the firewall admits no user to the Talos API.
+func (p *program) warnIfTalosClosed(ctx context.Context, c *client.Client, ref string) {
+	f, err := c.Firewall(ctx, ref)
+	admitsNobody := len(f.Settings.Talos) == 0 || slices.Equal(f.Settings.Talos, []string{"nobody"})
+	if err == nil && f.Settings.On && len(f.Manager) > 0 && admitsNobody { // the warning is optional
+		p.Notef("warning: the firewall admits only the manager (%s) to the Talos API. To use talosctl from elsewhere: %s",
+			strings.Join(f.Manager, ", "), fleet.Command("cluster firewall", ref, "on", "--talos-cidr", "CIDR"))
+	}
 }
 
 // warnIfEndpointDown warns if the kubeconfig's endpoint did not respond at the manager's last check.

@@ -58,6 +58,7 @@ sealed file is left untouched if your key decrypts it and its values and recipie
 // fleetInput holds the flags that apply and plan share.
 type fleetInput struct {
 	paths   []string
+	backups []string
 	request client.FleetFiles // without its files
 
 	// checkCost, if set, replaces the limit in request: up limits what is added, and --yes confirms the rest.
@@ -70,7 +71,17 @@ func (in *fleetInput) addFlags(cmd *cobra.Command) {
 	f.BoolVar(&in.request.Prune, "prune", false, "remove previously applied records that are no longer in the files")
 	f.BoolVar(&in.request.NextInstall, "next-install", false, "if a change would break a running node, save it for the node's next install")
 	f.StringSliceVar(&in.request.Remove, "allow-delete", nil, "servers that may be deleted: pool members, which then go first, and control planes that are replaced or powered off")
+	f.StringArrayVar(&in.backups, "from-backup", nil, "extracted backup whose secrets and versions complete its cluster's file (repeatable)")
 	must(cmd.MarkFlagFilename("file", "yaml", "yml", "json"))
+	must(cmd.MarkFlagDirname("from-backup"))
+}
+
+// read fills in the request's files, unless it has some.
+func (in *fleetInput) read(p *program) (err error) {
+	if in.request.Backups, err = p.readBackupIdentities(in.backups); err == nil && in.request.Files == nil {
+		in.request.Files, err = p.readFleetFiles(in.paths)
+	}
+	return err
 }
 
 // checkArgs refuses arguments beside -f, as in -f *.yaml.
@@ -106,11 +117,11 @@ and --allow-delete, as the plan shows. Nor does it confirm storing the Hetzner A
 			}
 			return missingFilesError(args)
 		},
-		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) (err error) {
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			if dryRun {
 				return p.planFiles(ctx, c, in, false)
 			}
-			if in.request.Files, err = p.readFleetFiles(in.paths); err != nil {
+			if err := in.read(p); err != nil {
 				return err
 			}
 			plan, err := p.confirmAndApplyFiles(ctx, c, in, confirmed)
@@ -147,11 +158,9 @@ func missingFilesError(args []string) error {
 }
 
 // planFiles implements plan -f.
-func (p *program) planFiles(ctx context.Context, c *client.Client, in fleetInput, exitCode bool) (err error) {
-	if in.request.Files == nil {
-		if in.request.Files, err = p.readFleetFiles(in.paths); err != nil {
-			return err
-		}
+func (p *program) planFiles(ctx context.Context, c *client.Client, in fleetInput, exitCode bool) error {
+	if err := in.read(p); err != nil {
+		return err
 	}
 	plan, err := c.PlanFiles(ctx, in.request)
 	if err != nil {

@@ -4,20 +4,21 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/remote/provider"
 )
 
 func (p *program) accountLeftovers() *cobra.Command {
 	var takeOver, remove string
-	var yes bool
+	var yes, ignoreUnreachable bool
 	var w waitFlags
 	cmd := &cobra.Command{
 		Use: "leftovers [ACCOUNT]", Short: "Find orphaned resources that are still billed",
@@ -25,7 +26,8 @@ func (p *program) accountLeftovers() *cobra.Command {
 manager created but has no order for (as after a database restore), and unused load balancers, volumes, addresses and
 snapshots.
 
-The manager adopts and deletes only servers that have its label. Delete other resources at Hetzner.`,
+The manager adopts and deletes servers that have its label, and deletes the volumes, load balancers and networks that
+its clusters have left. Delete other resources at Hetzner.`,
 		Args: expectArgs("[ACCOUNT]"), ValidArgsFunction: p.completeArgs(accountNames, false),
 	}
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -39,17 +41,20 @@ The manager adopts and deletes only servers that have its label. Delete other re
 		if takeOver+remove == "" {
 			return p.showLeftovers(l)
 		}
-		s, err := findLeftoverServer(l, takeOver+remove)
-		if err != nil {
+		s, err := findLeftover(l, takeOver+remove, takeOver != "")
+		switch {
+		case err != nil:
 			return err
-		}
-		if takeOver != "" {
+		case takeOver != "":
 			return p.takeOverLeftover(ctx, c, s, yes)
+		case s.IsServer():
+			return p.destroyLeftover(ctx, c, s, yes, w)
 		}
-		return p.destroyLeftover(ctx, c, s, yes, w)
+		return p.deleteLeftover(ctx, c, s, yes, ignoreUnreachable)
 	})
 	cmd.Flags().StringVar(&takeOver, "take-over", "", "adopt the server with this name at Hetzner, without changing it")
-	cmd.Flags().StringVar(&remove, "delete", "", "delete the server with this name at Hetzner")
+	cmd.Flags().StringVar(&remove, "delete", "", "delete the resource with this name at Hetzner")
+	cmd.Flags().BoolVar(&ignoreUnreachable, "ignore-unreachable", false, "delete a volume or load balancer although another cluster cannot be asked")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
 	w.addFlags(cmd)
 	return cmd
@@ -87,17 +92,50 @@ func leftoverProblems(l client.Leftovers) error {
 	return errors.Join(errs...)
 }
 
-func findLeftoverServer(l client.Leftovers, name string) (client.Leftover, error) {
-	found := slices.DeleteFunc(slices.Clone(l.Items), func(item client.Leftover) bool { return !item.IsServer() || item.Name != name })
+// findLeftover finds a resource by NAME, or by KIND/NAME if several have the name.
+func findLeftover(l client.Leftovers, ref string, onlyServers bool) (client.Leftover, error) {
+	noun := "resource"
+	if onlyServers {
+		noun = "server"
+	}
+	found := lists.Filter(l.Items, func(item client.Leftover) bool {
+		return (item.Name == ref || item.Kind+"/"+item.Name == ref) && (item.IsServer() || !onlyServers)
+	})
+	if servers := lists.Filter(found, client.Leftover.IsServer); len(servers) > 0 { // its addresses may have its name
+		found = servers
+	}
 	switch {
 	case len(l.Problems) > 0:
 		return client.Leftover{}, leftoverProblems(l)
 	case len(found) == 0:
-		return client.Leftover{}, fleet.Errorf(fleet.NotFound, "no orphaned server named %q", name).WithHint("list them: %s", fleet.Command("account leftovers", ""))
+		return client.Leftover{}, fleet.Errorf(fleet.NotFound, "no orphaned %s named %q", noun, ref).
+			WithHint("list them: %s", fleet.Command("account leftovers", ""))
+	case len(found) > 1 && found[0].Account == found[1].Account:
+		return client.Leftover{}, &term.UsageError{
+			Text: fmt.Sprintf("%d resources are named %q", len(found), ref), Hint: "add its kind, as in " + found[0].Kind + "/" + ref,
+		}
 	case len(found) > 1:
-		return client.Leftover{}, &term.UsageError{Text: fmt.Sprintf("%d accounts have a server named %q", len(found), name), Hint: "specify the account"}
+		return client.Leftover{}, &term.UsageError{Text: fmt.Sprintf("%d accounts have a resource named %q", len(found), ref), Hint: "specify the account"}
 	}
 	return found[0], nil
+}
+
+func (p *program) deleteLeftover(ctx context.Context, c *client.Client, r client.Leftover, yes, ignoreUnreachable bool) error {
+	what := fmt.Sprintf("%s %s of account %s", strings.ReplaceAll(r.Kind, "-", " "), r.Name, r.Account.Name)
+	if !r.Deletable {
+		return fleet.Errorf(fleet.Refused, "%s was not left by a cluster of this manager", what).WithHint("%s", r.Next)
+	}
+	if r.Kind == string(provider.Volume) {
+		what += " (" + r.Detail + "), with all its data,"
+	}
+	if err := p.ConfirmLoss(ctx, yes, what, func(typed string) error { return term.CheckTypedName(typed, r.Name) }); err != nil {
+		return err
+	}
+	err := c.DeleteLeftover(ctx, r.Account.ID, r.ID, client.LeftoverDeletion{Kind: r.Kind, Name: r.Name, IgnoreUnreachable: ignoreUnreachable})
+	if err == nil {
+		p.Notef("%s deleted", r.Name)
+	}
+	return err
 }
 
 func (p *program) takeOverLeftover(ctx context.Context, c *client.Client, s client.Leftover, yes bool) error {

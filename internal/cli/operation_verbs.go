@@ -32,6 +32,7 @@ func (p *program) verbCommands(noun string) (all []*cobra.Command) {
 func (p *program) newVerbCommand(v verb.Verb) *cobra.Command {
 	var w waitFlags
 	var dryRun bool
+	var fromBackup backupInput
 	target, names, example := "SERVER...", serverNames, "worker-1"
 	if v.Target() == verb.Cluster {
 		target, names, example = "CLUSTER...", clusterNames, "prod"
@@ -82,6 +83,11 @@ func (p *program) newVerbCommand(v verb.Verb) *cobra.Command {
 		if err := p.uploadFileOptions(ctx, c, v, refs, options); err != nil {
 			return err
 		}
+		if fromBackup != (backupInput{}) {
+			if options["snapshot"], err = p.uploadBackup(ctx, c, refs, fromBackup); err != nil {
+				return err
+			}
+		}
 		if dryRun {
 			return p.showOperationPreviews(ctx, c, v, refs, options)
 		}
@@ -94,6 +100,8 @@ func (p *program) newVerbCommand(v verb.Verb) *cobra.Command {
 	}
 	for _, o := range v.OptionList() {
 		switch use := serverUseOf(o); {
+		case o.Source == verb.Snapshots:
+			fromBackup.addFlags(cmd)
 		case use == "":
 		case o.Source == verb.EtcdMembers:
 			cmd.ValidArgsFunction = p.completeAfter(clusterNames, etcdMemberNames)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -88,12 +87,9 @@ func (p *program) uploadFileOptions(ctx context.Context, c *client.Client, v ver
 		if name == stdinName {
 			name = "stdin"
 		}
-		uploaded, err := c.TakeEtcdSnapshot(ctx, refs[0], filepath.Base(name), file)
-		if err != nil {
+		if options[o.Name], err = p.uploadSnapshot(ctx, c, refs[0], name, p.snapshotTime(name), file); err != nil {
 			return err
 		}
-		p.Notef("%s stored as snapshot %s, revision %d", name, uploaded.ID, uploaded.Revision)
-		options[o.Name] = uploaded.ID
 	}
 	return nil
 }

@@ -53,6 +53,7 @@ const (
 	CodeNoControlPlane      Code = "no-control-plane"
 	CodeEtcd                Code = "etcd"
 	CodeEtcdMember          Code = "etcd-member"
+	CodeDuplicate           Code = "duplicate"
 	CodeLost                Code = "lost"
 	CodeAPIUnreachable      Code = "api-silent"
 	CodeEndpointUnreachable Code = "endpoint-silent"
@@ -102,6 +103,7 @@ var codeDescriptions = map[Code]string{
 	CodeNoControlPlane:      "no control plane is reachable",
 	CodeEtcd:                "etcd does not start",
 	CodeEtcdMember:          "it is still an etcd member",
+	CodeDuplicate:           "another record stands for the same cluster",
 	CodeLost:                "a server declared lost would harm the cluster",
 	CodeAPIUnreachable:      "the Kubernetes API is unreachable",
 	CodeEndpointUnreachable: "the cluster endpoint is unreachable",

@@ -1,6 +1,10 @@
 package fleet
 
-import "reflect"
+import (
+	"reflect"
+	"strconv"
+	"strings"
+)
 
 // ClusterSpec is what the manager orders for a Cloud cluster, besides its node pools. It only records an intent: every
 // purchase and deletion needs a confirmed plan. The zero value means that the cluster has none.
@@ -44,3 +48,19 @@ func ResourceName(cluster, kind string) string {
 
 // ControlPlanePrefix returns the name of a cluster's ordered control planes, without their number.
 func ControlPlanePrefix(cluster string) string { return cluster + "-control-plane" }
+
+// SplitNumber splits a name like prod-web-2. It returns "" and 0 for a name without a number.
+func SplitNumber(name string) (prefix string, number int) {
+	i := strings.LastIndex(name, "-")
+	number, err := strconv.Atoi(name[i+1:])
+	if err != nil || i < 0 {
+		return "", 0
+	}
+	return name[:i], number
+}
+
+// NumberedPrefix returns CLUSTER-POOL for a server named CLUSTER-POOL-N, and "" for a name without a number.
+func NumberedPrefix(name string) string {
+	prefix, _ := SplitNumber(name)
+	return prefix
+}

@@ -27,11 +27,12 @@ const (
 	FaultDatabase    = "database" // etcd's size, alarms or lag
 	FaultCertificate = "certificate"
 	FaultBackup      = "backup"
-	FaultGroup       = "group"   // a node pool needs input
-	FaultProduct     = "product" // Hetzner stops selling something that the cluster would order again
-	FaultSpec        = "spec"    // the control planes differ from the cluster's spec
-	FaultClock       = "clock"   // a control plane's clock differs from the manager's
-	FaultAccess      = "access"  // a user's credentials, or the CAs that sign them
+	FaultGroup       = "group"     // a node pool needs input
+	FaultProduct     = "product"   // Hetzner stops selling something that the cluster would order again
+	FaultDuplicate   = "duplicate" // another record stands for the same cluster
+	FaultSpec        = "spec"      // the control planes differ from the cluster's spec
+	FaultClock       = "clock"     // a control plane's clock differs from the manager's
+	FaultAccess      = "access"    // a user's credentials, or the CAs that sign them
 )
 
 // FaultStage is how far a fault has escalated. Stages are stored.

@@ -62,9 +62,12 @@ func IsAmount(text string) bool { return parseAmount(text).Sign() > 0 }
 
 // CheckMaxMonthly refuses a cost above the value of --max-monthly, unless that is empty.
 func CheckMaxMonthly(cost Price, limit string) error {
+	if limit != "" && !IsAmount(limit) {
+		return Errorf(Invalid, "the maximum monthly cost %q is not an amount", limit).WithHint("use a number, such as 50 or 31.96")
+	}
 	if limit == "" || !cost.Exceeds(Price{Net: limit, Currency: cost.Currency}) {
 		return nil
 	}
 	return Errorf(Refused, "%s %s net per month exceeds --max-monthly %s: nothing was ordered",
-		cost.Rounded().Net, cost.Currency, limit)
+		cost.Rounded().Net, cost.Currency, limit).WithHint("raise the limit, or order less")
 }

@@ -47,3 +47,13 @@ func FormatKubernetesVersions(running, wanted, progress string) string {
 	}
 	return FormatVersions(running, wanted) + " (" + progress + ")"
 }
+
+// NextIssuer returns the issuer of service account tokens after a change of the endpoint. It is "" if that must be the
+// new endpoint, as before Talos 1.14.
+func (c *Cluster) NextIssuer() string {
+	issuer := cmp.Or(c.Issuer, c.Endpoint)
+	if IsNewerMinor("v1.14.0", c.ConfigFormVersion()) || issuer == PendingEndpoint {
+		return ""
+	}
+	return issuer
+}

@@ -3,6 +3,7 @@ package machineconfig
 import (
 	"bytes"
 	stdx509 "crypto/x509"
+	"encoding/base64"
 	"encoding/pem"
 	"fmt"
 	"slices"
@@ -51,6 +52,24 @@ func CAFingerprints(cluster *fleet.Cluster) []string {
 		return nil
 	}
 	return append(fleet.CertificateFingerprints(caBundle(t.talos, t.talosExtra)), fleet.CertificateFingerprints(caBundle(t.kubernetes, t.kubernetesExtra))...)
+}
+
+// CAMatcher returns a function that reports whether another cluster trusts one of this cluster's CAs.
+func CAMatcher(cluster *fleet.Cluster) func(other *fleet.Cluster) bool {
+	t, _ := loadTrustedCAs(cluster)
+	var encoded [][]byte // as in a secrets bundle, which is too slow to parse for every pair of clusters
+	if t.talos != nil {
+		for _, crt := range [][]byte{t.talos.Crt, t.kubernetes.Crt, t.talosExtra, t.kubernetesExtra} {
+			if len(crt) > 0 {
+				encoded = append(encoded, base64.StdEncoding.AppendEncode(nil, crt))
+			}
+		}
+	}
+	return func(other *fleet.Cluster) bool {
+		return slices.ContainsFunc(encoded, func(crt []byte) bool {
+			return bytes.Contains(other.Secrets, crt) || bytes.Contains(other.AcceptedSecrets, crt)
+		})
+	}
 }
 
 func (t trustedCAs) isFormerCA(crt []byte) bool {

@@ -61,7 +61,7 @@ func (r *Runner) Enqueue(ctx context.Context, req workflow.Request) (fleet.Opera
 // StartApproved is like Start for the manager's own work, which is already approved or needs no approval.
 // The user has accepted the losses.
 func (r *Runner) StartApproved(ctx context.Context, actor, kind, ref string, options []byte, losses ...string) (fleet.Operation, error) {
-	return r.start(ctx, actor, kind, ref, options, func(ctx context.Context, req workflow.Request) (fleet.Operation, error) {
+	return r.start(ctx, actor, kind, ref, options, false, func(ctx context.Context, req workflow.Request) (fleet.Operation, error) {
 		req.Losses = append([]string{}, losses...) // nil would accept whatever the operation finds
 		return r.Engine.Enqueue(ctx, req)
 	})

@@ -19,7 +19,7 @@ const (
 func (r *Runner) StartPreviewed(
 	ctx context.Context, actor, kind, ref string, options []byte, unreachable []string, losses ...string,
 ) (fleet.Operation, error) {
-	return r.start(ctx, actor, kind, ref, options, func(ctx context.Context, req workflow.Request) (fleet.Operation, error) {
+	return r.start(ctx, actor, kind, ref, options, true, func(ctx context.Context, req workflow.Request) (fleet.Operation, error) {
 		// nil would mean that there was no preview
 		req.Unreachable, req.Losses = append([]string{}, unreachable...), append([]string{}, losses...)
 		return r.Enqueue(ctx, req)

@@ -35,7 +35,7 @@ func (r *Runner) cachedEtcdView(ctx context.Context, req Request) (etcd.View, er
 
 // refreshEtcdView queries etcd and updates the cache. It also queries req.Server, even if the records do not list it as a node.
 func (r *Runner) refreshEtcdView(ctx context.Context, req Request) (etcd.View, error) {
-	planes, err := r.Store.ControlPlanes(ctx, req.Cluster, fleet.NodeStates...)
+	planes, err := r.Etcd.Nodes(ctx, req.Cluster)
 	if err != nil {
 		return etcd.View{}, err
 	}

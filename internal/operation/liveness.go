@@ -9,6 +9,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
+	"github.com/talos-manager/talos-manager/internal/manage/cloudproject"
 	"github.com/talos-manager/talos-manager/internal/remote/kube"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -103,15 +104,7 @@ func IsReadyIn(ctx context.Context, r *Runner, c fleet.Cluster, s fleet.Server) 
 
 // PowerOf asks the provider. A Cloud server that is deleted is off.
 func PowerOf(ctx context.Context, r *Runner, s fleet.Server) (fleet.Power, error) {
-	driver, err := r.Drivers.Driver(ctx, s.AccountID)
-	if err != nil {
-		return fleet.PowerUnknown, err
-	}
-	power, err := driver.Power(ctx, s.ProviderID)
-	if s.Provider == fleet.HetznerCloud && fleet.KindOf(err) == fleet.NotFound {
-		return fleet.PowerOff, nil
-	}
-	return power, err
+	return cloudproject.PowerOf(ctx, r.Drivers, s)
 }
 
 // IsConfirmedOff reports whether the provider says that the server is off.

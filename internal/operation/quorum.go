@@ -175,5 +175,9 @@ func (r *Runner) CheckNotEtcdMember(ctx context.Context, s fleet.Server) error {
 	if err := r.CheckSafeToJoinEtcd(ctx, cluster, s); err != nil {
 		return err
 	}
+	isRebuilding, err := r.Store.IsRebuilding(ctx, cluster)
+	if err != nil || isRebuilding { // there is no etcd to ask, and the snapshot will bring no members
+		return err
+	}
 	return r.Etcd.CheckNotMember(ctx, cluster, s)
 }

@@ -15,12 +15,13 @@ import (
 
 // Request is a request to start or dry-run an operation, with its records loaded.
 type Request struct {
-	Kind    string
-	Server  fleet.Server  // the target; zero if the target is a cluster
-	Cluster fleet.Cluster // the target or the server's cluster; zero if there is none
-	Options any           // of the type in verb.Verb.Options
-	Actor   string        // who ordered it; "" in a dry run
-	IsChild bool          // another operation has started it
+	Kind        string
+	Server      fleet.Server  // the target; zero if the target is a cluster
+	Cluster     fleet.Cluster // the target or the server's cluster; zero if there is none
+	Options     any           // of the type in verb.Verb.Options
+	Actor       string        // who ordered it; "" in a dry run
+	IsPreviewed bool          // the user has confirmed a preview of it
+	IsChild     bool          // another operation has started it
 	// Extensions, if set, replaces the own extensions of the server's settings. It is for previews of a change to them.
 	Extensions *[]fleet.Extension
 	// Unsaved holds changes to the settings that the preview of an apply takes as saved.
@@ -115,15 +116,18 @@ type DryRunResult struct {
 
 // Start starts an operation on the server or cluster ref. options is the JSON form of the verb's options.
 func (r *Runner) Start(ctx context.Context, actor, kind, ref string, options []byte) (fleet.Operation, error) {
-	return r.start(ctx, actor, kind, ref, options, r.Enqueue)
+	return r.start(ctx, actor, kind, ref, options, false, r.Enqueue)
 }
 
-func (r *Runner) start(ctx context.Context, actor, kind, ref string, options []byte, enqueue func(context.Context, workflow.Request) (fleet.Operation, error)) (fleet.Operation, error) {
+func (r *Runner) start(
+	ctx context.Context, actor, kind, ref string, options []byte, isPreviewed bool,
+	enqueue func(context.Context, workflow.Request) (fleet.Operation, error),
+) (fleet.Operation, error) {
 	def, req, err := r.loadNewRequest(ctx, kind, ref, options)
 	if err != nil {
 		return fleet.Operation{}, err
 	}
-	req.Actor = actor
+	req.Actor, req.IsPreviewed = actor, isPreviewed
 	if err := r.CheckMayStart(ctx, kind, req.Cluster.ID, req.Options); err != nil {
 		return fleet.Operation{}, err
 	}
@@ -232,7 +236,7 @@ func (r *Runner) RequestOf(ctx context.Context, run *workflow.Run) (Request, err
 	op := run.Operation()
 	ref := cmp.Or(op.ServerID, op.ClusterID)
 	_, req, err := r.loadRequest(ctx, op.Kind, ref, options)
-	req.Actor, req.IsChild = op.Actor, op.ParentID != ""
+	req.Actor, req.IsChild, req.IsPreviewed = op.Actor, op.ParentID != "", op.Losses != nil
 	return req, err
 }
 

@@ -27,15 +27,14 @@ func (w Workloads) DrainSnapshot(ctx context.Context, c fleet.Cluster) (*kube.Dr
 	return k.DrainSnapshot(ctx)
 }
 
-// CloudVolumes returns the IDs of the Cloud volumes that a cluster's PersistentVolumes name. It gives up quickly, so that
+// CloudResources returns the Cloud volumes and load balancers that a cluster's objects name. It gives up quickly, so that
 // a cluster that is down does not use up the time of a step in another.
-func (w Workloads) CloudVolumes(ctx context.Context, c fleet.Cluster) (ids []string, err error) {
+func (w Workloads) CloudResources(ctx context.Context, c fleet.Cluster) (found kube.CloudResources, err error) {
 	err = probe.RetryMissed(ctx, func() error {
-		return QueryKubernetes(ctx, w.Runner, c.ID, func(ctx context.Context, k *kube.Cluster) error {
-			found, err := k.CloudResources(ctx)
-			ids = found.Volumes
+		return QueryKubernetes(ctx, w.Runner, c.ID, func(ctx context.Context, k *kube.Cluster) (err error) {
+			found, err = k.CloudResources(ctx)
 			return err
 		})
 	})
-	return ids, err
+	return found, err
 }

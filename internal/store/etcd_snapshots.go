@@ -52,7 +52,8 @@ func (s *Store) pruneSnapshots(ctx context.Context) error {
 		_, err := t.ExecContext(ctx, `DELETE FROM etcd_snapshots WHERE (made_at < $1 OR size = 0 AND made_at < $2)
 			AND NOT EXISTS (SELECT 1 FROM operations WHERE operations.cluster_id = etcd_snapshots.cluster_id AND server_id = ''
 				AND (state NOT IN ('succeeded', 'failed', 'cancelled') OR state <> 'succeeded' AND kind = 'cluster.recover' AND `+isLatestSQL+`
-					AND step IN ('delete the data of etcd', 'start etcd from the snapshot', 'wait for etcd')))`,
+					AND step IN ('delete the data of etcd', 'start etcd from the snapshot', 'wait for etcd',
+						'fence the lost servers', 'add control planes')))`,
 			toMicros(s.now().Add(-snapshotRetention)), toMicros(s.now().Add(-snapshotWriteTimeout)))
 		return err
 	})
@@ -87,6 +88,8 @@ func snapshotColumns(snapshot *fleet.EtcdSnapshot) columns {
 		{"size", &snapshot.Size},
 		{"hashed", intBool{&snapshot.HasChecksum}},
 		{"made_at", timeAdapter{&snapshot.MadeAt}},
+		{"taken_at", timeAdapter{&snapshot.TakenAt}},
+		{"members", jsonAdapter{&snapshot.Members}},
 	}
 }
 

@@ -24,14 +24,15 @@ type Run struct {
 	takenOver      bool
 	due, claimedAt time.Time // scheduled and actual time of this check
 
-	writeMu   sync.Mutex // serializes writes
-	mu        sync.Mutex // guards the fields below
-	op        fleet.Operation
-	values    map[string][]byte
-	stepState stepState
-	staged    Change // sent with the next write
-	killed    bool   // by a test hook
-	notNeeded bool   // the current step has called NotNeeded
+	writeMu       sync.Mutex // serializes writes
+	mu            sync.Mutex // guards the fields below
+	op            fleet.Operation
+	values        map[string][]byte
+	stepState     stepState
+	staged        Change // sent with the next write
+	killed        bool   // by a test hook
+	notNeeded     bool   // the current step has called NotNeeded
+	failurePrefix string
 }
 
 func newRun(e *Engine, c Claim, deadline time.Time, stop context.CancelCauseFunc) *Run {
@@ -110,6 +111,13 @@ func (r *Run) SetOutcome(text string) {
 	c := Change{Outcome: &text}
 	c.ApplyTo(&r.op)
 	r.staged = r.staged.merge(c)
+}
+
+// SetFailurePrefix sets the text that the operation's error begins with if it fails in this slice.
+func (r *Run) SetFailurePrefix(text string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.failurePrefix = text
 }
 
 // NotNeeded marks the current step as skipped, and returns err: a step that does not apply ends with "return run.NotNeeded(err)".

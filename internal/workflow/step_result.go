@@ -57,7 +57,7 @@ func (r *Run) outcomeChange(out outcome) Change {
 	now := r.engine.now()
 	r.mu.Lock()
 	st := r.stepRecord(r.op.Step)
-	waitedFor := r.op.WaitingFor
+	waitedFor, failurePrefix := r.op.WaitingFor, r.failurePrefix
 	r.mu.Unlock()
 
 	st.Error, st.NotNeeded = "", false
@@ -75,7 +75,7 @@ func (r *Run) outcomeChange(out outcome) Change {
 		c.Answer = new(string)
 		r.logf("info", "asking: %s", out.question.Text)
 	case out.state == fleet.Failed:
-		st.FinishedAt = now
+		st.FinishedAt, st.Error = now, failurePrefix+st.Error
 		r.logf("error", "%s", st.Error)
 		c = c.merge(r.endChange(fleet.Failed, now))
 		out.stepState = stepState{}

@@ -139,7 +139,7 @@ func NameConflictError(name string) error {
 // directory. In that case it creates the parent directory.
 func PrepareConfigPath(envVar string, homePath ...string) (string, error) {
 	if files := filepath.SplitList(os.Getenv(envVar)); len(files) > 0 && files[0] != "" {
-		return files[0], nil
+		return files[0], WrapWriteError(os.MkdirAll(filepath.Dir(files[0]), 0o700))
 	}
 	dir, err := os.UserHomeDir()
 	if err != nil {

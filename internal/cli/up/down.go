@@ -46,6 +46,9 @@ func (d *downRun) run(ctx context.Context, name string) (err error) {
 	if err != nil {
 		return err
 	}
+	if err := d.dropSharedCAs(ctx); err != nil {
+		return err
+	}
 	if d.DryRun {
 		preview, err := d.preview(ctx)
 		if err != nil {

@@ -16,9 +16,12 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/atomicfile"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
+	"github.com/talos-manager/talos-manager/internal/cli/clierr"
 	"github.com/talos-manager/talos-manager/internal/cli/contexts"
 	"github.com/talos-manager/talos-manager/internal/cli/creds"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/remote/provider"
 )
 
 // ownContexts are the contexts that up has added to one kubeconfig file for a cluster.
@@ -147,7 +150,40 @@ func (d *downRun) finishEarlierRun(ctx context.Context, name string, notFound er
 		return notFound
 	}
 	d.Notef("Cluster %s is already removed. To see what is still billed: talos-manager orphan list", name)
-	return d.removeContextsOnce(ctx)
+	if err := d.removeContextsOnce(ctx); err != nil || !d.DeleteVolumes {
+		return err
+	}
+	return d.checkNoVolumesLeft(ctx, name)
+}
+
+// checkNoVolumesLeft keeps --delete-volumes from succeeding once no record says which volumes it means.
+func (d *downRun) checkNoVolumesLeft(ctx context.Context, name string) error {
+	all, err := d.client.Leftovers(ctx, client.LeftoverFilter{})
+	volumes := lists.Filter(all.Items, func(l client.Leftover) bool { return l.Deletable && l.Kind == string(provider.Volume) })
+	switch {
+	case len(volumes) > 0:
+		return fleet.Errorf(fleet.Refused, "no volume was deleted, because cluster %s has no record that lists its volumes", name).
+			WithHint("delete each one by its name, such as: %s", fleet.Command("orphan delete", volumes[0].Name))
+	case len(all.Problems) > 0:
+		return fleet.Errorf(fleet.Unavailable, "cannot tell whether volumes remain: %s", all.Problems[0]).WithHint("try again")
+	}
+	return err
+}
+
+// dropSharedCAs keeps the kubectl contexts of a cluster that lives on in another record, as after a recovery.
+func (d *downRun) dropSharedCAs(ctx context.Context) error {
+	all, err := d.client.Clusters(ctx)
+	for _, other := range all.Items {
+		if other.ID != d.cluster.ID && other.Servers.ControlPlanes > 0 {
+			if other, err = d.client.Cluster(ctx, other.ID); err != nil && !clierr.HasKind(err, client.NotFound) {
+				return err
+			}
+			isShared := func(ca string) bool { return slices.Contains(other.Authorities, ca) }
+			d.cluster.Authorities = slices.DeleteFunc(d.cluster.Authorities, isShared)
+			d.cluster.FormerAuthorities, err = slices.DeleteFunc(d.cluster.FormerAuthorities, isShared), nil
+		}
+	}
+	return err
 }
 
 // removeContextsOnce also clears the CAs from the note, because a cluster that is restored from a backup has them again.

@@ -3,10 +3,12 @@
 package clusterspec
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/placement"
 	"github.com/talos-manager/talos-manager/internal/fleet/resourceplan"
@@ -34,6 +36,25 @@ func Normalize(s fleet.ControlPlaneSpec) fleet.ControlPlaneSpec {
 		}
 	}
 	return out
+}
+
+// Infer returns the spec of a cluster that has none, from its control planes. Only Cloud servers have a type.
+func Infer(planes []fleet.Server) (spec fleet.ClusterSpec) {
+	out := &spec.ControlPlanes
+	out.Count = len(planes) | 1 // an even number has lost one
+	for _, s := range lists.Filter(planes, func(s fleet.Server) bool { return s.Provider == fleet.HetznerCloud }) {
+		spec.AccountID, out.Type = cmp.Or(spec.AccountID, s.AccountID), cmp.Or(out.Type, s.Product)
+		out.Locations = append(out.Locations, placement.CloudLocation(s.Location))
+	}
+	return spec
+}
+
+// Override returns a normalized spec with another type and other comma-separated locations, unless these are empty.
+func Override(s fleet.ControlPlaneSpec, serverType, locations string) fleet.ControlPlaneSpec {
+	if s.Type = cmp.Or(serverType, s.Type); locations != "" {
+		s.Locations = strings.Split(locations, ",")
+	}
+	return Normalize(s)
 }
 
 // Describe returns "3 × cpx22 in fsn1, nbg1".

@@ -144,6 +144,19 @@ func (f Facts) isLost(m Member) (bool, error) {
 			fleet.Command("cluster health", f.Cluster), fleet.Command("server power", m.Name, "off"), declare)
 }
 
+// Place returns the locations of n new control planes, each in the order in which they are tried. taken has the
+// location of each existing one.
+func Place(n int, locations, taken []string) (all [][]string) {
+	used := map[string]int{}
+	for _, location := range taken {
+		used[location]++
+	}
+	for range n {
+		all = append(all, spread(locations, used, ""))
+	}
+	return all
+}
+
 // spread sorts locations by their use, and counts a new server in the first. A tie goes to preferred.
 func spread(locations []string, used map[string]int, preferred string) []string {
 	rank := func(location string) int {

@@ -225,9 +225,15 @@ func (d *diagnosis) restoreEtcd(lost []downNode) Remedy {
 	if len(lost) == 0 {
 		return r
 	}
+	others := lists.Filter(d.cluster.Health.Members, func(m fleet.EtcdMember) bool { return !slices.Contains(hostnames(lost), m.Name) })
+	if len(others) == 0 {
+		r.Label, r.Remedy = "Restore a backup", fleet.Command("cluster recover", d.cluster.Name, "--identity", "FILE")
+		r.Note = "Only if all control planes are permanently lost. Replaces them and the lost workers. You can review the plan first."
+		return r
+	}
 	r.Remedy = fleet.Command("cluster recover", d.cluster.Name, "--lost="+strings.Join(serverRefs(lost), ","))
 	r.Note = fmt.Sprintf("Only if %s %s permanently lost. You can review the data loss first.", listNames(hostnames(lost)), fleet.Plural(len(lost), "is", "are"))
-	survivors := lists.Filter(d.cluster.Health.Members, func(m fleet.EtcdMember) bool { return m.Running && !slices.Contains(hostnames(lost), m.Name) })
+	survivors := lists.Filter(others, func(m fleet.EtcdMember) bool { return m.Running })
 	if len(survivors) == 1 {
 		r.Label += " from " + survivors[0].Name
 	}

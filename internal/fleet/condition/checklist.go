@@ -52,7 +52,8 @@ func backupKeyItem(cluster string, p fleet.Precautions) ChecklistItem {
 }
 
 func backupItem(cluster string, p fleet.Precautions) ChecklistItem {
-	item := ChecklistItem{Precaution: fleet.PrecautionBackup, Meaning: "If its etcd is lost, the cluster is lost."}
+	const noVolumes = " They do not include volume data."
+	item := ChecklistItem{Precaution: fleet.PrecautionBackup, Meaning: "Without backups, a lost etcd is a lost cluster." + noVolumes}
 	switch {
 	case p.LastBackup.ID == "":
 		item.Title = cluster + " has no backup"
@@ -61,9 +62,9 @@ func backupItem(cluster string, p fleet.Precautions) ChecklistItem {
 	case !hasBackup(p):
 		item.Title, item.Meaning = cluster+" has no backup for its new key", "Its backups require an earlier key."
 	case p.Plan.Interval == 0:
-		item.Done, item.Title, item.Meaning = true, cluster+" has a backup", "Backups run on demand."
+		item.Done, item.Title, item.Meaning = true, cluster+" has a backup", "Backups run on demand."+noVolumes
 	default:
-		item.Done, item.Title, item.Meaning = true, cluster+" has a backup", "Backups run every "+fleet.FormatDuration(p.Plan.Interval)+"."
+		item.Done, item.Title, item.Meaning = true, cluster+" has a backup", "Backups run every "+fleet.FormatDuration(p.Plan.Interval)+"."+noVolumes
 	}
 	return item
 }

@@ -21,6 +21,9 @@ const (
 	Worker       = "worker"
 )
 
+// Owned is the state afterwards of a resource that another manager has created.
+const Owned = "owned by this manager"
+
 // KindOf returns the kind of a server with a role, which may be empty.
 func KindOf(role fleet.Role) string {
 	return cmp.Or(map[fleet.Role]string{fleet.ControlPlane: ControlPlane, fleet.Worker: Worker}[role], Server)
@@ -126,6 +129,8 @@ func sentence(row client.ResourceChange) string {
 		return fmt.Sprintf("%s (%s) will be deleted, with all data on its disk.", row.Name, row.Before)
 	case client.ActionWipe:
 		return row.Name + " is wiped and detached from the cluster."
+	case client.ActionInstall:
+		return "Talos is installed on " + row.Name + ", which overwrites a disk."
 	case client.ActionDetach:
 		return row.Name + " is detached from the cluster."
 	case client.ActionRemove:
@@ -133,6 +138,9 @@ func sentence(row client.ResourceChange) string {
 	case client.ActionCancel:
 		return fmt.Sprintf("The order for %s (%s) is cancelled.", row.Name, row.Before)
 	case client.ActionAdopt:
+		if row.After == Owned {
+			return "This manager takes ownership of " + row.Name + "."
+		}
 		return row.Name + " joins the pool."
 	}
 	return ""

@@ -76,6 +76,7 @@ var rules = map[string]Rule{
 
 	"list-leftovers":     operateAll, // it uses the account's calls
 	"take-over-leftover": administerAll,
+	"delete-leftover":    administerAll,
 	"destroy-leftover":   administerAll,
 
 	// Servers and nodes.

@@ -42,6 +42,7 @@ func TestEveryOperationIsClassifiedForApproval(t *testing.T) {
 		"server.replace":           {"": always},
 
 		"cluster.bootstrap":         {"": never},
+		"cluster.take-ownership":    {"": never},
 		"cluster.control-planes":    {"": always},
 		"cluster.firewall":          {"": never},
 		"cluster.addons":            {"": never},

@@ -152,7 +152,8 @@ var registry = []Verb{
 	ApplyCluster, Keep, Revert, Encrypt, EncryptCluster, Upgrade, UpgradeCluster, Kubernetes, Rollback,
 	InstallServerExtension, RemoveServerExtension, InstallClusterExtension, RemoveClusterExtension, Cordon,
 	Drain, Uncordon, Shutdown, Power, RenewEtcd, Reset, Leave, Destroy, Replace, Defragment, Recover,
-	DestroyCluster, RotateCA, Firewall, Addons, Order, ReplaceWorker, Backup, LoadBalance, ControlPlanes, Request,
+	DestroyCluster, RotateCA, Firewall, Addons, Order, ReplaceWorker, Backup, LoadBalance, ControlPlanes,
+	TakeOwnership, Request,
 }
 
 // All returns all operations in display order.

@@ -85,7 +85,7 @@ func (c *fieldChanges) diffValue(before, after reflect.Value, path string) {
 	case t == reflect.TypeFor[[]Addon]():
 		c.diffAddons(before.Interface().([]Addon), after.Interface().([]Addon), path)
 	case t.Kind() == reflect.Pointer:
-		c.diffStruct(orZero(before.Elem(), t.Elem()), orZero(after.Elem(), t.Elem()), path)
+		c.diffValue(orZero(before.Elem(), t.Elem()), orZero(after.Elem(), t.Elem()), path)
 	case t.Kind() == reflect.Map:
 		c.diffMap(before, after, path)
 	case hasFields(t):

@@ -157,6 +157,8 @@ type Cluster struct {
 	Backups       *Backups                  `json:"backups,omitempty" doc:"backup destination and schedule"`
 	Firewall      *client.FirewallSettings  `json:"firewall,omitempty" doc:"allowed access to its nodes; changes apply immediately"`
 	Addons        []Addon                   `json:"addons,omitempty" doc:"Helm charts to install; changes apply immediately"`
+
+	RequireApproval *bool `json:"requireApproval,omitempty" doc:"destructive operations need a second user; files cannot switch this off"`
 }
 
 // Addon is a Helm chart in a cluster. It has no field for sharing the Hetzner token: a file cannot give that consent.

@@ -56,6 +56,10 @@ func (r *reader) convert(n *yaml.Node, v reflect.Value, path string, line int) (
 		}
 		r.readList(n, v, path)
 	case reflect.Map, reflect.Struct, reflect.Pointer:
+		if v.Type() == reflect.TypeFor[*bool]() && !isEmpty(n) {
+			v.Set(reflect.ValueOf(new(bool)))
+			return readScalar(n, v.Elem())
+		}
 		if n.Kind != yaml.MappingNode && !isEmpty(n) {
 			return "a mapping, like {key: value}"
 		}

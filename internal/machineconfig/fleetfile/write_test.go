@@ -124,6 +124,11 @@ func TestReadReturnsWhatWasWritten(t *testing.T) {
 		for _, list := range f.documentLists() {
 			fill(t, list)
 		}
+		for _, c := range f.Clusters {
+			if c.Cloud != nil && c.Cloud.ControlPlanes.Count == 0 { // it is required
+				c.Cloud.ControlPlanes.Count = 1
+			}
+		}
 		f.Secrets = f.Secrets[:min(len(f.Secrets), 1)] // two could define one secret
 		f.Servers = append(f.Servers, Server{Header: Header{Name: "at-least-one"}})
 

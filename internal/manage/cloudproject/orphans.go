@@ -28,6 +28,7 @@ type Clusters interface {
 	SyncAccount(ctx context.Context, accountID string) error
 	RunsConfiguredTalos(ctx context.Context, s fleet.Server) fleet.ProbeResult
 	Workloads() Workloads
+	WithApproval(ctx context.Context, actor, clusterID, action, what, loss string, do func(context.Context) error) error
 }
 
 // List lists the orphaned resources of Hetzner accounts. Unless f names an account, one that cannot be read
@@ -157,17 +158,22 @@ func resourceLeftover(a fleet.Account, r provider.Resource) client.Leftover {
 	l := client.Leftover{
 		Account: client.Ref{ID: a.ID, Name: a.Name}, Kind: string(r.Kind), ID: r.ID, Name: r.Name, Detail: r.Detail, Location: r.Location,
 		Net: r.Monthly.Net, Gross: r.Monthly.Gross, Currency: r.Monthly.Currency,
-		Next: fmt.Sprintf("if unused: hcloud %s delete %s", r.Kind, r.ID),
+		Next: fmt.Sprintf("%sif unused: hcloud %s delete %s", unusedNote(r), r.Kind, r.ID),
 	}
 	switch r.Kind {
 	case provider.Snapshot:
 		l.Next = "if unused: hcloud image delete " + r.ID
 	case provider.WholeServer:
 		l.Next = "it was a node, and the manager did not create it; " + l.Next
-	case provider.Volume:
-		l.Next = "no running cluster of this manager claims it, but a backup or another cluster may; " + l.Next
 	}
 	return l
+}
+
+func unusedNote(r provider.Resource) string {
+	if r.Kind != provider.Volume {
+		return ""
+	}
+	return "no running cluster of this manager claims it, but a backup or another cluster may; "
 }
 
 // Adopt gives a server with the manager's label an order and a record, so that it can be destroyed like others. id is
@@ -183,7 +189,8 @@ func (m *Orphans) Adopt(ctx context.Context, actor, accountRef, id string, yes c
 		return fleet.Server{}, err
 	case listed.Manager != p.Manager || listed.Order == "":
 		return fleet.Server{}, fleet.Errorf(fleet.Refused, "server %s lacks this manager's labels: the manager adopts and deletes only servers that it created", listed.Name).
-			WithHint("delete it at https://console.hetzner.cloud if it is unused")
+			WithHint("if an earlier manager created it for a cluster: %s. Otherwise delete it at https://console.hetzner.cloud",
+				fleet.Command("cluster take-ownership", fleet.NamePlaceholder))
 	case yes.Name != listed.Name:
 		return fleet.Server{}, fleet.Errorf(fleet.Invalid, "server %s of account %s is named %s, not %q: nothing was changed", id, p.Account.Name, listed.Name, yes.Name).
 			WithHint("confirm with the name from the list of orphaned resources")
@@ -245,12 +252,7 @@ func (m *Orphans) ensureOrder(ctx context.Context, actor string, p *Project, lis
 	if err != nil {
 		return err
 	}
-	order := fleet.Order{
-		ID: listed.Order, ClusterID: s.Assignment.ClusterID, AccountID: p.Account.ID, Actor: actor, Name: listed.Name, ProviderID: listed.ProviderID, ServerID: s.ID,
-		State:         fleet.OrderJoined, // in an earlier state it would be installed
-		OrderSpec:     fleet.OrderSpec{Role: s.Assignment.Role, Type: listed.Product, Locations: []string{listed.Location}, Agreed: priceOfServer(catalog, listed)},
-		OrderProgress: fleet.OrderProgress{Location: listed.Location, ServerCreatedAt: listed.CreatedAt},
-	}
+	order := p.orderOf(actor, catalog, listed, s)
 
 	return m.Store.Edit(ctx, "adopt server "+s.Name, nil, func(e *store.Edit) error {
 		open, err := e.Orders(ctx, store.OrderFilter{ID: order.ID, Open: true})
@@ -282,6 +284,19 @@ func (m *Orphans) ensureOrder(ctx context.Context, actor string, p *Project, lis
 		}
 		return e.Audit(ctx, actor, "server.take-over", "server", s.ID, "adopted "+s.Name+", which this manager created")
 	})
+}
+
+// orderOf returns the order that an existing server would have had.
+func (p *Project) orderOf(actor string, catalog provider.Catalog, listed provider.Server, s fleet.Server) fleet.Order {
+	return fleet.Order{
+		ID: listed.Order, ClusterID: s.Assignment.ClusterID, AccountID: p.Account.ID, Actor: actor,
+		Name: listed.Name, ProviderID: listed.ProviderID, ServerID: s.ID,
+		State: fleet.OrderJoined, // in an earlier state it would be installed
+		OrderSpec: fleet.OrderSpec{
+			Role: s.Assignment.Role, Type: listed.Product, Locations: []string{listed.Location}, Agreed: priceOfServer(catalog, listed),
+		},
+		OrderProgress: fleet.OrderProgress{Location: listed.Location, ServerCreatedAt: listed.CreatedAt},
+	}
 }
 
 // keepMembership returns the group of a server that is taken over: its current group, else its previous order's.

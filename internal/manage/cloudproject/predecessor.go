@@ -15,17 +15,19 @@ import (
 // Predecessor is what a project holds of an earlier cluster with the same name, from this manager or another.
 type Predecessor struct {
 	ControlPlanes []provider.Server
+	Workers       []provider.Server
 	Resources     []provider.Resource // its network and its API load balancer
 }
 
 // Names lists the resources. It is empty if there is no predecessor.
 func (p Predecessor) Names() []string {
-	servers := lists.Map(p.ControlPlanes, func(s provider.Server) string { return "server " + s.Name })
+	servers := lists.Map(slices.Concat(p.ControlPlanes, p.Workers), func(s provider.Server) string { return "server " + s.Name })
 	return append(servers, lists.Map(p.Resources, provider.Resource.Title)...)
 }
 
 // FindPredecessor looks for resources that a manager has created under the name of c, but for another record.
-func (p *Project) FindPredecessor(ctx context.Context, c fleet.Cluster) (found Predecessor, err error) {
+// pools has the prefixes of its node pools' servers.
+func (p *Project) FindPredecessor(ctx context.Context, c fleet.Cluster, pools []string) (found Predecessor, err error) {
 	listing, err := p.Driver.List(ctx)
 	if err != nil {
 		return found, err
@@ -36,8 +38,12 @@ func (p *Project) FindPredecessor(ctx context.Context, c fleet.Cluster) (found P
 	}
 	for _, s := range listing.Servers {
 		isOwn := slices.ContainsFunc(own, func(o fleet.Order) bool { return o.ID == s.Order })
-		if s.Order != "" && !isOwn && strings.HasPrefix(s.Name, fleet.ControlPlanePrefix(c.Name)+"-") {
+		switch {
+		case s.Order == "" || isOwn:
+		case strings.HasPrefix(s.Name, fleet.ControlPlanePrefix(c.Name)+"-"):
 			found.ControlPlanes = append(found.ControlPlanes, s)
+		case slices.Contains(pools, fleet.NumberedPrefix(s.Name)):
+			found.Workers = append(found.Workers, s)
 		}
 	}
 

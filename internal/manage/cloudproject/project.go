@@ -30,6 +30,19 @@ type DriverSource interface {
 	Driver(ctx context.Context, accountID string) (provider.Driver, error)
 }
 
+// PowerOf asks a server's provider. A Cloud server that is deleted is off.
+func PowerOf(ctx context.Context, drivers DriverSource, s fleet.Server) (fleet.Power, error) {
+	driver, err := drivers.Driver(ctx, s.AccountID)
+	if err != nil {
+		return fleet.PowerUnknown, err
+	}
+	power, err := driver.Power(ctx, s.ProviderID)
+	if s.Provider == fleet.HetznerCloud && fleet.KindOf(err) == fleet.NotFound {
+		return fleet.PowerOff, nil
+	}
+	return power, err
+}
+
 // Open returns the project of a Cloud account. It does not ask the provider.
 func Open(ctx context.Context, s *store.Store, drivers DriverSource, accountRef string) (*Project, error) {
 	ctx = rights.Unscoped(ctx)

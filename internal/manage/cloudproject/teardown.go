@@ -44,8 +44,8 @@ func (p *Project) PlanTeardown(ctx context.Context, req TeardownRequest) (Teardo
 	if err := t.findFormerServers(ctx); err != nil {
 		return Teardown{}, err
 	}
-	isDoomed := func(r provider.Resource) bool { return req.Volumes && t.isOfCluster(r) }
-	if t.use.claims, err = p.readVolumeClaims(ctx, req.Others, req.ClusterID, resources, isDoomed); err != nil {
+	isDoomed := func(r provider.Resource) bool { return r.Kind == provider.Volume && req.Volumes && t.isOfCluster(r) }
+	if t.use.claims, err = p.readClaims(ctx, req.Others, req.ClusterID, resources, isDoomed); err != nil {
 		return Teardown{}, err
 	}
 	for _, r := range resources {
@@ -120,7 +120,7 @@ func (t *teardownPlanner) reasonToKeep(r provider.Resource) string {
 		return "protected"
 	case t.use.claims.claimantOf(r).ID != "":
 		return "claimed by another cluster"
-	case t.use.claims.describeDoubt(r) != "":
+	case r.Kind == provider.Volume && t.use.claims.describeDoubt(r) != "":
 		return "another cluster did not answer and may claim it"
 	case owner != "" && owner != t.ClusterID:
 		return "created for another cluster"

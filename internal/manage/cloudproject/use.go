@@ -26,8 +26,11 @@ func (p *Project) orphanedResources(ctx context.Context, w Workloads) (items []c
 	use, err := p.loadUseAndClaims(ctx, w, resources)
 	for _, r := range lists.Filter(resources, use.isOrphaned) {
 		item := resourceLeftover(p.Account, r)
+		if item.Deletable = p.isLeftByCluster(r); item.Deletable {
+			item.Next = unusedNote(r) + "to delete it: " + fleet.Command("orphan delete", r.Name).Command
+		}
 		if doubt := use.claims.describeDoubt(r); doubt != "" {
-			item.Next = doubt + "; list again when it responds"
+			item.MayBeInUse, item.Next = true, doubt+"; list again when it responds"
 		}
 		items = append(items, item)
 	}
@@ -37,7 +40,8 @@ func (p *Project) orphanedResources(ctx context.Context, w Workloads) (items []c
 func (p *Project) loadUseAndClaims(ctx context.Context, w Workloads, all []provider.Resource) (resourceUse, error) {
 	use, err := p.loadResourceUse(ctx, "")
 	if err == nil {
-		use.claims, err = p.readVolumeClaims(ctx, w, "", all, use.isOrphaned)
+		matters := func(r provider.Resource) bool { return use.isOrphaned(r) || use.createdFor(r) != "" }
+		use.claims, err = p.readClaims(ctx, w, "", all, matters)
 	}
 	return use, err
 }
@@ -49,7 +53,8 @@ type resourceUse struct {
 	linkedElsewhere map[resourceKey]bool // the same, but true for any cluster other than withoutCluster
 	privateIPs      map[string]bool      // of the servers that are not retired
 	clusterOf       map[string]string    // cluster IDs, by the provider IDs and addresses of their servers
-	claims          volumeClaims
+	claims          claims
+	manager         string // the value of provider.ManagerLabel
 }
 
 type resourceKey struct {
@@ -63,7 +68,7 @@ func keyOf(r provider.Resource) resourceKey { return resourceKey{r.Kind, r.ID} }
 func (p *Project) loadResourceUse(ctx context.Context, withoutCluster string) (resourceUse, error) {
 	use := resourceUse{
 		retired: map[string]bool{}, privateIPs: map[string]bool{}, clusterOf: map[string]string{},
-		linked: map[resourceKey]bool{}, linkedElsewhere: map[resourceKey]bool{},
+		linked: map[resourceKey]bool{}, linkedElsewhere: map[resourceKey]bool{}, manager: p.Manager,
 	}
 	orders, err := p.store.Orders(ctx, store.OrderFilter{AccountID: p.Account.ID})
 	if err != nil {
@@ -117,6 +122,8 @@ func (use resourceUse) isOrphaned(r provider.Resource) bool {
 	switch {
 	case use.claims.claimantOf(r).ID != "":
 		return false
+	case use.isDisowned(r):
+		return true
 	case r.Kind == provider.Certificate:
 		return len(r.Balancers) == 0
 	case r.Kind == provider.Balancer, r.Kind == provider.CloudNetwork:
@@ -128,6 +135,31 @@ func (use resourceUse) isOrphaned(r provider.Resource) bool {
 		return r.Kind != provider.Snapshot // users keep snapshots of other servers on purpose
 	}
 	return use.retired[r.ServerID]
+}
+
+// createdFor returns the ID of the cluster that a resource was created for, or "" if that is unknown. The load balancer of a
+// Service has no such label, and belongs to the cluster of its targets.
+func (use resourceUse) createdFor(r provider.Resource) (id string) {
+	if r.Labels[provider.ManagerLabel] == use.manager {
+		return r.Labels[provider.ClusterLabel]
+	}
+	if r.Kind != provider.Balancer || r.Labels[provider.ServiceLabel] == "" {
+		return ""
+	}
+	for _, target := range lists.Filter(r.Targets, func(target string) bool { return !use.retired[target] }) {
+		if id = cmp.Or(id, use.clusterOf[target]); id == "" || id != use.clusterOf[target] {
+			return ""
+		}
+	}
+	return id
+}
+
+// isDisowned reports whether a resource that nobody claims still serves its cluster's servers. Restoring an older etcd
+// snapshot leaves such volumes and load balancers.
+func (use resourceUse) isDisowned(r provider.Resource) bool {
+	_, canBeClaimed := claimKey(r)
+	owner := use.createdFor(r)
+	return canBeClaimed && use.claims.answered[owner] && (r.ServerID == "" || use.clusterOf[r.ServerID] == owner)
 }
 
 func (use resourceUse) hasActiveTarget(r provider.Resource) bool {

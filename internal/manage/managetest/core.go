@@ -70,4 +70,6 @@ func (NoWorkloads) DrainSnapshot(context.Context, fleet.Cluster) (*kube.DrainSna
 }
 
 // CloudVolumes implements cloudproject.Workloads.
-func (NoWorkloads) CloudVolumes(context.Context, fleet.Cluster) ([]string, error) { return nil, nil }
+func (NoWorkloads) CloudResources(context.Context, fleet.Cluster) (kube.CloudResources, error) {
+	return kube.CloudResources{}, nil
+}

@@ -7,12 +7,16 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage/duplicate"
 	"github.com/talos-manager/talos-manager/internal/remote/kube"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
 // apply brings the cluster in line with an add-on's record, and leaves the new state in a.
 func (p *Applier) apply(ctx context.Context, run *workflow.Run, c fleet.Cluster, a *fleet.Addon) error {
+	if err := duplicate.CheckIsOriginal(ctx, p.ops.Store, p.ops.Drivers, c); err != nil {
+		return err
+	}
 	archive, err := p.ops.Store.AddonArchive(ctx, *a)
 	if err != nil {
 		return err

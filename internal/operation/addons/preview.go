@@ -6,6 +6,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage/duplicate"
 	"github.com/talos-manager/talos-manager/internal/remote/kube"
 )
 
@@ -13,6 +14,11 @@ import (
 func (p *Applier) PreviewAddon(
 	ctx context.Context, c fleet.Cluster, a fleet.Addon, archive []byte,
 ) (client.AddonPlan, error) {
+	if a.State != fleet.AddonRemoving {
+		if err := duplicate.CheckIsOriginal(ctx, p.ops.Store, p.ops.Drivers, c); err != nil {
+			return client.AddonPlan{}, err
+		}
+	}
 	if c.BootstrappedAt.IsZero() {
 		r, err := p.render(ctx, nil, c, a, archive)
 		out := client.AddonPlan{Notes: []string{"The add-on is applied when the cluster is bootstrapped."}}

@@ -73,7 +73,8 @@ func (o *Operations) checkHasControlPlane(ctx context.Context, p Purchase) error
 		return err.WithHint("assign a control plane first, or order one: %s", order)
 	case noneOrdered && !slices.ContainsFunc(planes.assigned, mayExist): // the records are stale, as after a restore
 		return fleet.Errorf(fleet.Refused, "cannot order workers: the control planes of cluster %s no longer exist at Hetzner", c.Name).
-			WithHint("recover it from a backup, or remove it: %s", fleet.Command("down", c.Name))
+			WithHint("restore a backup: %s. Or remove it: %s",
+				fleet.Command("cluster recover", c.Name, "--identity", "FILE"), fleet.Command("down", c.Name))
 	case lacksEndpoint && noneOrdered: // only the order of a control plane sets it
 		return fleet.Errorf(fleet.Refused, "cannot order workers: cluster %s has no endpoint", c.Name).
 			WithHint("set it first: %s", fleet.Command("cluster endpoint", c.Name, "https://HOST:6443"))

@@ -36,10 +36,24 @@ const diskBytesPerGB = 1_024_000_000
 // CheckPurchase refuses a server that could not join its cluster. It accepts an image that the factory is still
 // building, because the order waits for that image before it is sent.
 func (o *Operations) CheckPurchase(ctx context.Context, p Purchase) error {
+	if err := o.checkNotRebuilding(ctx, p); err != nil {
+		return err
+	}
 	if _, err := o.preflight(ctx, p); err != nil {
 		return err
 	}
 	return o.checkClusterAnswers(ctx, p)
+}
+
+// checkNotRebuilding keeps node pools from ordering before a recovery has restored etcd.
+func (o *Operations) checkNotRebuilding(ctx context.Context, p Purchase) error {
+	isRebuilding, err := o.Store.IsRebuilding(ctx, p.Cluster)
+	if err != nil || !isRebuilding || p.Role == fleet.ControlPlane || p.WithControlPlane {
+		return err
+	}
+	return fleet.Errorf(fleet.Refused, "no worker is ordered until etcd of %s is restored", p.Cluster.Name).
+		WithCause(fleet.Cause{Code: fleet.CodeAPIUnreachable}).
+		WithHint("see how far its recovery is: %s", fleet.Command("cluster health", p.Cluster.Name))
 }
 
 // checkClusterAnswers refuses a worker for a cluster that is down. A control plane may be what its recovery needs.

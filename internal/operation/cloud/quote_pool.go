@@ -17,7 +17,7 @@ import (
 func (o *Operations) workerBatch(ctx context.Context, q *Quote, catalog provider.Catalog) (b Batch, err error) {
 	n := q.request
 	b = Batch{
-		Count: n.Workers, Prefix: cmp.Or(n.Name, q.Cluster+"-worker"),
+		Count: n.Workers, Prefix: cmp.Or(n.Name, NamePrefix(q.Cluster, fleet.Worker)),
 		OrderSpec: fleet.OrderSpec{Role: fleet.Worker, Type: n.Type, Locations: n.Locations},
 	}
 	if !n.InPool || n.Workers == 0 {

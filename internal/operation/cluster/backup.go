@@ -199,14 +199,15 @@ func (o *Operations) backupFiles(ctx context.Context, c fleet.Cluster, b fleet.B
 	newFile := func(name string, data []byte) backup.File {
 		return backup.File{Name: name, Size: int64(len(data)), Data: bytes.NewReader(data)}
 	}
-	about, err := json.MarshalIndent(map[string]any{
-		"cluster": c.Name, "endpoint": c.Endpoint, "talos": c.TalosVersion, "kubernetes": c.KubernetesVersion, "at": b.At,
-		"revision": b.Revision, "members": b.Members, "source": b.Source, "etcd": snap.etcdVersion,
+	about, err := json.MarshalIndent(backup.About{
+		Cluster: c.Name, Endpoint: c.Endpoint, Issuer: c.Issuer,
+		Talos: c.TalosVersion, ConfigVersion: c.ConfigForm, Kubernetes: c.KubernetesVersion, Etcd: snap.etcdVersion,
+		At: b.At, Revision: b.Revision, Members: b.Members, Source: b.Source,
 	}, "", "  ")
 	if err != nil {
 		return nil, err
 	}
-	files := []backup.File{newFile("about.json", append(about, '\n')), newFile("secrets.yaml", c.Secrets)}
+	files := []backup.File{newFile(backup.AboutFile, append(about, '\n')), newFile(backup.SecretsFile, c.Secrets)}
 	planes, err := o.Store.ControlPlanes(ctx, c, fleet.NodeStates...)
 	if err != nil {
 		return nil, err
@@ -219,7 +220,7 @@ func (o *Operations) backupFiles(ctx context.Context, c fleet.Cluster, b fleet.B
 		}
 		files = append(files, newFile("machine-configs/"+strings.ReplaceAll(s.Hostname(), "/", "-")+".yaml", rendered.YAML))
 	}
-	return append(files, backup.File{Name: "etcd.db", Size: snap.Size, Data: io.NewSectionReader(snap.file, 0, snap.Size)}), nil
+	return append(files, backup.File{Name: backup.SnapshotFile, Size: snap.Size, Data: io.NewSectionReader(snap.file, 0, snap.Size)}), nil
 }
 
 // deleteOldBackups deletes the backups that the plan no longer retains.

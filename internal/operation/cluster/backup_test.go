@@ -130,7 +130,7 @@ func checkRecoverFromBackup(t *testing.T, l *operationtest.Lab, snapshotData []b
 	for len(l.EtcdStatus(t).Problems()) == 0 {
 		time.Sleep(time.Second)
 	}
-	stored, err := l.ClusterOps.ImportSnapshot(t.Context(), "test", "prod", "etcd.db", bytes.NewReader(snapshotData))
+	stored, err := l.ClusterOps.ImportSnapshot(t.Context(), "test", "prod", "etcd.db", time.Time{}, bytes.NewReader(snapshotData))
 	if err != nil {
 		t.Fatalf("%v; %s", err, fleet.HintOf(err))
 	}

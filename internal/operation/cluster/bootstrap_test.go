@@ -149,6 +149,10 @@ func TestAClusterThatRunsElsewhereIsNotBootstrapped(t *testing.T) {
 		if _, err := l.Manager.Assign(t.Context(), "test", "control-plane-2", client.AssignmentChange{Cluster: &known.Name}); err != nil {
 			t.Fatal(err)
 		}
+		elsewhere := client.AssignmentChange{Cluster: new(""), Force: true}
+		if _, err := l.Manager.Assign(t.Context(), "test", "control-plane-1", elsewhere); err != nil {
+			t.Fatal(err)
+		}
 		l.WaitSuccess(t, l.StartInstall(t, "control-plane-2").ID)
 		op := l.WaitSuccess(t, l.LastBootstrap(t, known).ID)
 		lines, err := l.Store.OperationLog(t.Context(), op.ID, 0, 0)

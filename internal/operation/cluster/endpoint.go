@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"net"
 	"slices"
@@ -128,11 +127,8 @@ func (o *Operations) saveEndpoint(ctx context.Context, run *workflow.Run) error 
 	if err != nil {
 		return err
 	}
-	issuer := cmp.Or(cluster.Issuer, cluster.Endpoint) // control planes being installed may already have it
-	if fleet.IsNewerMinor("v1.14.0", cluster.ConfigFormVersion()) {
-		issuer = "" // the issuer is always the endpoint
-	}
-	if issuer, err = issuerKey.GetOr(run, issuer); err != nil {
+	issuer, err := issuerKey.GetOr(run, cluster.NextIssuer()) // control planes being installed may already have it
+	if err != nil {
 		return err
 	}
 	if issuer == options.Endpoint || issuer == fleet.PendingEndpoint {

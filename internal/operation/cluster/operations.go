@@ -19,7 +19,7 @@ type Operations struct {
 func New(runner *operation.Runner, fw *firewalls.Operations) *Operations {
 	o := &Operations{Runner: runner, firewalls: fw}
 	runner.Register(
-		o.bootstrapDefinition(), o.endpointDefinition(), o.defragmentDefinition(), o.recoverDefinition(),
+		o.bootstrapDefinition(), o.endpointDefinition(), o.defragmentDefinition(),
 		o.rotateCADefinition(), o.backupDefinition(),
 	)
 	return o

@@ -25,7 +25,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// The CNI exists only in etcd, as after helm install. The recovery follows "All control planes are lost" in the manual.
+// The CNI exists only in etcd, as after helm install. The recovery takes the released way, into a second record.
 func TestAClusterWithItsOwnCNIIsInstalledAndRecovered(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -114,12 +114,12 @@ func recoverOnNewCluster(t *testing.T, l *operationtest.Lab, lost, spare string)
 	if op := l.WaitSuccess(t, l.StartInstall(t, spare).ID); op.Outcome != operation.NoCNIOutcome {
 		t.Errorf("the install ends with outcome %q", op.Outcome)
 	}
-	stored, err := l.ClusterOps.ImportSnapshot(t.Context(), "test", "restored", "etcd.db", &snapshot)
+	stored, err := l.ClusterOps.ImportSnapshot(t.Context(), "test", "restored", "etcd.db", time.Time{}, &snapshot)
 	if err != nil {
 		t.Fatal(err)
 	}
 	op := l.WaitSuccess(t, l.Start(t, verb.Recover, "restored", `{"yes": true, "rollBack": true, "snapshot": "`+stored.ID+`"}`).ID)
-	if state := l.Server(t, spare).State; state != fleet.Ready || op.Outcome != "" {
+	if state := l.Server(t, spare).State; state != fleet.Ready || op.Outcome == operation.NoCNIOutcome {
 		t.Errorf("with the snapshot's CNI, the server is %s, and the recovery ends with %q", state, op.Outcome)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/clusterspec"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/etcd"
@@ -25,29 +26,71 @@ import (
 
 type recoverRequest = operation.TypedRequest[verb.RecoverOptions]
 
-func (o *Operations) recoverDefinition() operation.Definition {
-	return operation.Definition{
-		Verb: verb.Recover, Precheck: operation.TypedCheck(o.checkRecover),
-		Confirmation: operation.TypedPreview(o.recoverQuestion), RetryPoint: o.recoverRetryPoint,
-		Steps: operation.FixedSteps(
-			workflow.Step{Name: surveyStep, Do: operation.TypedStep(o.Runner, o.lockAndSurvey)},
-			workflow.Step{
-				Name: "keep a snapshot", Do: skipIfEtcdRunning(operation.TypedStep(o.Runner, o.saveNewestData)),
-				Timeout: snapshotTransferTimeout,
-			},
-			workflow.Step{Name: "delete the data of etcd", Do: skipIfEtcdRunning(o.wipeEtcdOnAll)},
-			workflow.Step{Name: "start etcd from the snapshot", Do: skipIfEtcdRunning(o.startFromSnapshot), Timeout: snapshotTransferTimeout},
-			workflow.Step{Name: "wait for etcd", Do: o.waitForMembers},
-			workflow.Step{Name: "wait for the Kubernetes API", Do: o.ClusterStep(o.waitForAPI)},
-			workflow.Step{Name: "restart the kubelets", Do: o.ClusterStep(o.restartKubelets)},
-			workflow.Step{Name: restartSystemPodsStep, Do: o.restartSystemPods},
-			workflow.Step{Name: "wait for the nodes", Do: o.waitForRecoveredNodes},
-		),
+// EtcdRestore is the part of verb.Recover that concerns etcd. Package recovery adds the rest.
+type EtcdRestore struct {
+	Precheck   func(context.Context, recoverRequest) error
+	Question   func(context.Context, recoverRequest) (fleet.Question, error)
+	RetryPoint operation.RetryFunc
+
+	Wipe                           []workflow.Step // prepares control planes that have survived
+	Start, WaitForEtcd, WaitForAPI workflow.Step
+	RestartWatchers                []workflow.Step
+	WaitForControlPlanes           workflow.Step
+}
+
+// EtcdRestore returns the steps that restore etcd.
+func (o *Operations) EtcdRestore() EtcdRestore {
+	return EtcdRestore{
+		Precheck: o.checkRecover, Question: o.recoverQuestion, RetryPoint: o.recoverRetryPoint,
+		Wipe: []workflow.Step{
+			{Name: surveyStep, Do: operation.TypedStep(o.Runner, o.lockAndSurvey)},
+			{Name: "keep a snapshot", Do: skipIfEtcdRunning(operation.TypedStep(o.Runner, o.saveNewestData)), Timeout: snapshotTransferTimeout},
+			{Name: "delete the data of etcd", Do: skipIfEtcdRunning(o.wipeEtcdOnAll)},
+		},
+		Start:       workflow.Step{Name: startStep, Do: skipIfEtcdRunning(o.startFromSnapshot), Timeout: snapshotTransferTimeout},
+		WaitForEtcd: workflow.Step{Name: waitForEtcdStep, Do: o.waitForMembers},
+		WaitForAPI:  workflow.Step{Name: WaitForAPIStep, Do: o.ClusterStep(o.waitForAPI)},
+		RestartWatchers: []workflow.Step{
+			{Name: "restart the kubelets", Do: o.ClusterStep(o.restartKubelets)},
+			{Name: restartSystemPodsStep, Do: o.restartSystemPods},
+		},
+		WaitForControlPlanes: workflow.Step{Name: "wait for the nodes", Do: o.waitForRecoveredNodes},
 	}
 }
 
+// ChooseFirstMember takes the place of EtcdRestore.Wipe for new control planes. It reports whether one of them waits for
+// its bootstrap, or was chosen before.
+func (o *Operations) ChooseFirstMember(ctx context.Context, run *workflow.Run, snapshotID string) (bool, error) {
+	cluster, r, err := o.loadRecovery(ctx, run)
+	if err != nil || !r.RestoreRequestedAt.IsZero() {
+		return err == nil, err
+	}
+	planes, err := o.Store.ControlPlanes(ctx, cluster, fleet.NodeStates...)
+	if err != nil {
+		return false, err
+	}
+	r = recoveryState{SnapshotID: snapshotID}
+	for _, report := range o.queryEtcdServices(ctx, &cluster, planes) {
+		if report.err == nil && len(r.ControlPlanes) == 0 && isAwaitingBootstrap(report.etcd) {
+			r.ControlPlanes = []wipeState{{ServerID: report.server.ID}}
+		}
+	}
+	if len(r.ControlPlanes) == 0 {
+		return false, nil
+	}
+	if r.Cordons, err = o.lastCordons(ctx, cluster.ID); err != nil {
+		return false, err
+	}
+	return true, recoveryKey.Set(ctx, run, r)
+}
+
+// WaitForAPIStep is the first step of a recovery after etcd is back.
+const WaitForAPIStep = "wait for the Kubernetes API"
+
 const (
-	surveyStep = "look at the control planes"
+	surveyStep      = "look at the control planes"
+	startStep       = "start etcd from the snapshot"
+	waitForEtcdStep = "wait for etcd"
 
 	recoverPollInterval     = 2 * time.Second
 	wipeTimeout             = 30 * time.Minute // for pods to stop, and for boards that start slowly
@@ -100,12 +143,15 @@ func (o *Operations) recoverQuestion(ctx context.Context, req recoverRequest) (f
 	}
 
 	from := "the data on " + strings.Join(withData, " or ")
-	requested, err := o.requestedSnapshot(ctx, req)
+	requested, err := o.RequestedSnapshot(ctx, req)
 	if err != nil {
 		return fleet.Question{}, err
 	}
 	if requested.ID != "" {
 		from = fmt.Sprintf("revision %d, taken from %s", requested.Revision, requested.Source)
+		if !requested.TakenAt.IsZero() {
+			from += " " + requested.DescribeAge(o.Now())
+		}
 	}
 
 	q := fleet.Question{Title: fmt.Sprintf("Recover etcd of cluster %s from %s?", req.Cluster.Name, from), Answers: []string{req.Cluster.Name}}
@@ -333,6 +379,9 @@ func (o *Operations) warnAboutLost(ctx context.Context, run *workflow.Run, clust
 		if _, err := o.BootID(ctx, s); err == nil {
 			run.Warn(ctx, "%s was declared lost but is reachable, and still has the old etcd data. To rejoin it: %s", name, fleet.Command("server renew-etcd", s.Ref()))
 			continue
+		}
+		if s.Provider == fleet.HetznerCloud {
+			run.Warn(ctx, "to order a successor for %s, power it off, then: %s", name, clusterspec.Command(cluster.Name, "--lost", name))
 		}
 		run.Warn(ctx, "%s is lost. To replace it: %s. To remove it without a replacement: %s", name,
 			fleet.Command("server replace", s.Ref(), "--with="+fleet.NamePlaceholder, "--lost"), fleet.Command("server leave", s.Ref(), "--lost"))

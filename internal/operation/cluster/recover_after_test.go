@@ -44,7 +44,7 @@ func TestChangesSinceASnapshotAreReappliedAfterARecovery(t *testing.T) {
 		l.AddRule(t, "worker", map[string]string{"tier": "web"})
 		joined := l.KubeNodeAfterReconcile(t, "worker-joined")
 
-		snapshot, err := l.ClusterOps.ImportSnapshot(t.Context(), "test", "prod", "etcd.db", &data)
+		snapshot, err := l.ClusterOps.ImportSnapshot(t.Context(), "test", "prod", "etcd.db", time.Time{}, &data)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -129,7 +129,7 @@ func TestARecoveryReportsAKubeletThatWasNotRestarted(t *testing.T) {
 		l := operationtest.NewWithRunningCluster(t, workflow.Options{}, "control-plane-1", "worker-1")
 		var data bytes.Buffer
 		l.WithNode(t, "control-plane-1", func(n *talos.Node) error { return n.WriteEtcdSnapshot(t.Context(), &data) })
-		snapshot, err := l.ClusterOps.ImportSnapshot(t.Context(), "test", "prod", "etcd.db", &data)
+		snapshot, err := l.ClusterOps.ImportSnapshot(t.Context(), "test", "prod", "etcd.db", time.Time{}, &data)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -41,7 +41,7 @@ func (o *Operations) surveyAndCheck(ctx context.Context, req recoverRequest, sav
 	if err != nil {
 		return survey, err
 	}
-	requested, err := o.requestedSnapshot(ctx, req)
+	requested, err := o.RequestedSnapshot(ctx, req)
 	if err != nil {
 		return survey, err
 	}
@@ -60,7 +60,8 @@ func (o *Operations) surveyAndCheck(ctx context.Context, req recoverRequest, sav
 	if len(survey.reachable) == 0 {
 		return survey, fleet.Errorf(fleet.Refused, "cluster %s has no reachable control plane to start etcd on", req.Cluster.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeNoControlPlane}).
-			WithHint("check its control planes and bring one back: %s. If none can come back, see \"All control planes are lost\" in docs/guides/disaster-recovery.md", fleet.Command("cluster health", req.Cluster.Name))
+			WithHint("check its control planes and bring one back: %s. If none can come back: %s",
+				fleet.Command("cluster health", req.Cluster.Name), fleet.Command(verb.Recover.Command(), req.Cluster.Name, "--identity", "FILE"))
 	}
 	if savedSnapshotID == "" && requested.ID == "" && len(survey.reachableWithData()) == 0 {
 		return survey, o.noDataError(ctx, req)
@@ -83,8 +84,8 @@ func (o *Operations) noDataError(ctx context.Context, req recoverRequest) error 
 	return refused.WithHint("the manager has a snapshot from %s: %s", stored[0].MadeAt.Format(time.DateTime), fleet.Command(verb.Recover.Command(), req.Cluster.Name, verb.Recover.FormatArgs(options)...))
 }
 
-// requestedSnapshot returns the snapshot that the request names, or the zero value if it names none.
-func (o *Operations) requestedSnapshot(ctx context.Context, req recoverRequest) (s fleet.EtcdSnapshot, err error) {
+// RequestedSnapshot returns the snapshot that the request names, or the zero value if it names none.
+func (o *Operations) RequestedSnapshot(ctx context.Context, req recoverRequest) (s fleet.EtcdSnapshot, err error) {
 	id := req.Options.Snapshot
 	if id == "" {
 		return s, nil

@@ -1,7 +1,6 @@
 package cluster_test
 
 import (
-	"bytes"
 	"slices"
 	"strings"
 	"testing"
@@ -13,7 +12,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
-	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
 )
@@ -67,7 +65,7 @@ func TestARecoveryThatIsTriedAgainStartsFromTheNewestData(t *testing.T) {
 			t.Fatal(err)
 		}
 		operationtest.PowerCutSetup("control-plane-2", "control-plane-3")(l)
-		l.StartEngineWithHook(t, verb.Recover, "wait for the Kubernetes API", func(op fleet.Operation) {
+		l.StartEngineWithHook(t, verb.Recover, "wait for etcd", func(op fleet.Operation) {
 			if err := l.Ops.Cancel(t.Context(), "test", op.ID); err != nil {
 				t.Error(err)
 			}
@@ -110,22 +108,5 @@ func TestARecoveryAsksBeforeItDeletesTheUnreadableDataOfAStartingMember(t *testi
 		op := l.Start(t, verb.Recover, "prod", `{"yes": true, "lost": "control-plane-3"}`)
 		approveWithName(t, l.Lab, op.ID, n.Name)
 		l.WantLog(t, l.WaitSuccess(t, op.ID), "discarding the etcd data on control-plane-2")
-	})
-}
-
-func TestARecoveryIsRefusedWithoutAControlPlane(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.NewWithRunningCluster(t, workflow.Options{}, "control-plane-1")
-		var data bytes.Buffer
-		l.WithNode(t, "control-plane-1", func(n *talos.Node) error { return n.WriteEtcdSnapshot(t.Context(), &data) })
-		snapshot, err := l.ClusterOps.ImportSnapshot(t.Context(), "test", "prod", "etcd.db", &data)
-		if err != nil {
-			t.Fatal(err)
-		}
-
-		l.Machine(t, "control-plane-1").CutPower()
-		_, err = l.Ops.Start(t.Context(), "test", verb.Recover.Kind, "prod", []byte(`{"yes": true, "lost": "control-plane-1", "snapshot": "`+snapshot.ID+`"}`))
-		operationtest.WantError(t, "the only one is lost", err, "cluster prod has no reachable control plane", "All control planes are lost")
 	})
 }

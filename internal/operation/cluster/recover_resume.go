@@ -18,9 +18,8 @@ func (o *Operations) recoverRetryPoint(
 	if !slices.ContainsFunc(op.Steps, surveyStarted) { // it has not been confirmed yet
 		return "", nil, nil
 	}
-	pastRestore := slices.Contains([]string{"wait for etcd", "wait for the Kubernetes API", "restart the kubelets", restartSystemPodsStep, "wait for the nodes"}, op.Step)
 	values := []workflow.Edit{retriedKey.To(true)}
-	if !pastRestore {
+	if op.Step != waitForEtcdStep {
 		return surveyStep, values, nil
 	}
 	status, err := o.Etcd.Status(ctx, op.ClusterID)
@@ -34,12 +33,13 @@ func (o *Operations) recoverRetryPoint(
 }
 
 // resumeIfEtcdRunning reports whether a retried recovery finds an etcd with a leader, because it was recovered by hand or regained
-// its quorum. Then only the last steps remain. A roll-back starts with a leader, so the check does not apply to it.
+// its quorum. Then only the last steps remain. A roll-back starts with a leader, so the check applies to it only once
+// it has asked for the restore.
 func (o *Operations) resumeIfEtcdRunning(
 	ctx context.Context, run *workflow.Run, req recoverRequest, previous recoveryState,
 ) (bool, error) {
 	options := req.Options
-	if retried, err := retriedKey.Get(run); err != nil || !retried || options.RollBack {
+	if retried, err := retriedKey.Get(run); err != nil || !retried || options.RollBack && previous.RestoreRequestedAt.IsZero() {
 		return false, err
 	}
 	survey, err := o.surveyMembers(ctx, req.Cluster)
@@ -48,6 +48,9 @@ func (o *Operations) resumeIfEtcdRunning(
 	}
 
 	next := recoveryState{SnapshotID: previous.SnapshotID, FoundRunning: true}
+	if options.RollBack { // this is our etcd
+		next.Cordons, next.RestoreRequestedAt = previous.Cordons, previous.RestoreRequestedAt
+	}
 	for _, report := range survey.reachable {
 		next.ControlPlanes = append(next.ControlPlanes, wipeState{ServerID: report.server.ID})
 	}

@@ -9,6 +9,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -31,7 +32,7 @@ func (o *Operations) saveNewestData(ctx context.Context, run *workflow.Run, req 
 	if err != nil || r.DataCollected {
 		return err
 	}
-	requested, err := o.requestedSnapshot(ctx, req)
+	requested, err := o.RequestedSnapshot(ctx, req)
 	if err != nil {
 		return err
 	}
@@ -167,8 +168,10 @@ func (o *Operations) fetchNewestData(ctx context.Context, run *workflow.Run, clu
 }
 
 // ImportSnapshot stores an etcd snapshot file that a user supplies for a recovery. It rejects a snapshot that is incomplete or
-// belongs to another cluster.
-func (o *Operations) ImportSnapshot(ctx context.Context, actor, clusterRef, name string, data io.Reader) (stored fleet.EtcdSnapshot, err error) {
+// belongs to another cluster. takenAt is zero if it is unknown.
+func (o *Operations) ImportSnapshot(
+	ctx context.Context, actor, clusterRef, name string, takenAt time.Time, data io.Reader,
+) (stored fleet.EtcdSnapshot, err error) {
 	cluster, err := o.Store.Cluster(ctx, clusterRef)
 	if err != nil {
 		return stored, err
@@ -194,6 +197,15 @@ func (o *Operations) ImportSnapshot(ctx context.Context, actor, clusterRef, name
 	if !facts.MatchesCA(ca) {
 		return stored, fleet.Errorf(fleet.Refused, "%s is not a snapshot of cluster %s: it has a different Kubernetes CA", s.Source, cluster.Name).
 			WithHint("use a snapshot of this cluster")
+	}
+
+	backups, err := o.Store.Backups(ctx, cluster.ID)
+	if err != nil {
+		return stored, err
+	}
+	s.TakenAt = takenAt
+	if i := slices.IndexFunc(backups, func(b fleet.Backup) bool { return b.Revision == s.Revision }); i >= 0 {
+		s.TakenAt = cmp.Or(takenAt, backups[i].At)
 	}
 
 	if stored, err = o.saveSnapshot(ctx, s); err != nil {
@@ -293,7 +305,7 @@ func (o *Operations) fetchEtcdData(ctx context.Context, cluster fleet.Cluster, r
 	if err != nil {
 		return nil, err
 	}
-	s.ClusterID, s.Source = cluster.ID, report.server.Name
+	s.ClusterID, s.Source, s.TakenAt = cluster.ID, report.server.Name, o.Now()
 	_, err = s.inspect()
 	return s, err
 }
@@ -305,6 +317,6 @@ func (s *tempSnapshot) inspect() (facts snapshot.Facts, err error) {
 		return facts, err
 	}
 	facts, err = snapshot.Inspect(s.file, info.Size())
-	s.Size, s.Revision, s.HasChecksum = info.Size(), facts.Revision, facts.HasChecksum
+	s.Size, s.Revision, s.HasChecksum, s.Members = info.Size(), facts.Revision, facts.HasChecksum, facts.Members
 	return facts, err
 }

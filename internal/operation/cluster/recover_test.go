@@ -120,17 +120,17 @@ func checkBadSnapshotsAreRefused(t *testing.T, l *operationtest.Lab) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = l.ClusterOps.ImportSnapshot(t.Context(), "test", "prod", "other.db", foreign)
+	_, err = l.ClusterOps.ImportSnapshot(t.Context(), "test", "prod", "other.db", time.Time{}, foreign)
 	operationtest.WantError(t, "a snapshot of another cluster", err, "other.db is not a snapshot of cluster prod", "of this cluster")
 
 	var own bytes.Buffer
 	l.WithNode(t, "control-plane-1", func(n *talos.Node) error { return n.WriteEtcdSnapshot(t.Context(), &own) })
-	_, err = l.ClusterOps.ImportSnapshot(t.Context(), "test", "prod", "own.db", bytes.NewReader(own.Bytes()[:own.Len()-1000]))
+	_, err = l.ClusterOps.ImportSnapshot(t.Context(), "test", "prod", "own.db", time.Time{}, bytes.NewReader(own.Bytes()[:own.Len()-1000]))
 	operationtest.WantError(t, "a snapshot that was cut short", err, "truncated", "etcd snapshot")
 	if stored, err := l.Store.EtcdSnapshots(t.Context(), l.Server(t, "control-plane-1").Assignment.ClusterID); err != nil || len(stored) > 0 {
 		t.Errorf("kept are %+v, %v", stored, err)
 	}
-	if stored, err := l.ClusterOps.ImportSnapshot(t.Context(), "test", "prod", "own.db", &own); err != nil || stored.Revision == 0 {
+	if stored, err := l.ClusterOps.ImportSnapshot(t.Context(), "test", "prod", "own.db", time.Time{}, &own); err != nil || stored.Revision == 0 {
 		t.Errorf("a snapshot of its own: %+v, %v", stored, err)
 	}
 }

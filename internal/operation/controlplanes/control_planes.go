@@ -48,10 +48,8 @@ type Orders interface {
 	OpenProject(ctx context.Context, a fleet.Account) (*cloudproject.Project, provider.Catalog, error)
 	CheckPurchase(ctx context.Context, p cloud.Purchase) error
 	PlaceBalancer(ctx context.Context, c fleet.Cluster, account string) (fleet.ResourceOrder, error)
-	ReplaceOrders(ctx context.Context, e *store.Edit, actor, clusterID string, old []fleet.Order, addsControlPlane bool) error
-	StartOrders(ctx context.Context, actor, clusterID string) (fleet.Operation, error)
-	ResumeOrder(ctx context.Context, run *workflow.Run, order fleet.Order, byUser bool) error
-	CancelOrder(ctx context.Context, run *workflow.Run, order fleet.Order) error
+	Fill(ctx context.Context, run *workflow.Run, p cloud.Planned, alternative fleet.Advice) error
+	CancelPlanned(ctx context.Context, run *workflow.Run, orders []fleet.Order) error
 }
 
 // Endpoints checks a change of the endpoint; see cluster.Operations.
@@ -153,7 +151,7 @@ func (ch *Changer) retryPoint(ctx context.Context, op fleet.Operation, _ fleet.S
 	}
 	states := []fleet.OperationState{fleet.Failed, fleet.Cancelled}
 	stopped, err := ch.Store.Operations(ctx, store.OperationFilter{ParentID: op.ID, States: states})
-	return "", []workflow.Edit{operation.RetryChildKey.To(len(stopped) > 0), resumeOrdersKey.To(true)}, err
+	return "", []workflow.Edit{operation.RetryChildKey.To(len(stopped) > 0), cloud.ResumeOrdersKey.To(true)}, err
 }
 
 func (ch *Changer) addBalancer(ctx context.Context, run *workflow.Run, w work) error {

@@ -7,12 +7,10 @@ import (
 	"reflect"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/clusterspec"
-	"github.com/talos-manager/talos-manager/internal/fleet/placement"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/fleetfile"
 	"github.com/talos-manager/talos-manager/internal/operation/cloud"
@@ -90,7 +88,7 @@ func (ch *Changer) Plan(ctx context.Context, c fleet.Cluster, options verb.Contr
 	if err := ch.planRemovals(ctx, p, servers); err != nil {
 		return nil, err
 	}
-	return p, p.checkLimit()
+	return p, fleet.CheckMaxMonthly(p.Monthly(), options.MaxMonthly)
 }
 
 // chooseSpec sets the wanted spec: the options, over the saved spec, over what the cluster has.
@@ -99,21 +97,14 @@ func (ch *Changer) chooseSpec(
 ) (account fleet.Account, err error) {
 	options, wanted := p.options, &spec.ControlPlanes
 	if !spec.Exists() {
-		wanted.Count = len(servers) | 1 // an even number has lost one
-		for _, s := range lists.Filter(servers, func(s fleet.Server) bool { return s.Provider == fleet.HetznerCloud }) {
-			spec.AccountID, wanted.Type = cmp.Or(spec.AccountID, s.AccountID), cmp.Or(wanted.Type, s.Product)
-			wanted.Locations = append(wanted.Locations, placement.CloudLocation(s.Location))
-		}
+		spec = clusterspec.Infer(servers)
 	}
 	if options.Count != "" {
 		if wanted.Count, err = strconv.Atoi(options.Count); err != nil {
 			return account, fleet.Errorf(fleet.Invalid, "the count %q is not a number", options.Count).WithHint("use 1, 3 or 5")
 		}
 	}
-	if wanted.Type = cmp.Or(options.Type, wanted.Type); options.Location != "" {
-		wanted.Locations = strings.Split(options.Location, ",")
-	}
-	if *wanted = clusterspec.Normalize(*wanted); wanted.Type == "" || len(wanted.Locations) == 0 {
+	if *wanted = clusterspec.Override(*wanted, options.Type, options.Location); wanted.Type == "" || len(wanted.Locations) == 0 {
 		return account, fleet.Errorf(fleet.Invalid, "cluster %s has no Cloud control plane to take a type and a location from", p.cluster.Name).
 			WithHint("specify both, such as --type cpx22 --location fsn1")
 	}
@@ -259,13 +250,4 @@ func (p *Plan) priceOf(m clusterspec.Member) fleet.Price {
 		return fleet.Price{}
 	}
 	return cmp.Or(m.Monthly, p.each)
-}
-
-func (p *Plan) checkLimit() error {
-	limit := p.options.MaxMonthly
-	if limit != "" && !fleet.IsAmount(limit) {
-		return fleet.Errorf(fleet.Invalid, "the maximum monthly cost %q is not an amount", limit).
-			WithHint("use a number, such as 50 or 31.96")
-	}
-	return fleet.CheckMaxMonthly(p.Monthly(), limit)
 }

@@ -53,11 +53,7 @@ type replacement struct {
 	Successor []newServer `json:"successor,omitempty"` // one or none
 }
 
-const (
-	workKey workflow.Key[work] = "work"
-	// resumeOrdersKey is set by a retry, which takes up the stopped orders once.
-	resumeOrdersKey workflow.Key[bool] = "resume orders"
-)
+const workKey workflow.Key[work] = "work"
 
 func (ch *Changer) step(name string, do func(context.Context, *workflow.Run, work) error) workflow.Step {
 	return workflow.Step{Name: name, Timeout: time.Minute, Do: func(ctx context.Context, run *workflow.Run) error {

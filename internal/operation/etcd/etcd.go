@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage/duplicate"
 	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/remote/kube"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
@@ -30,6 +31,16 @@ type Client struct {
 // PossibleMembers lists the control planes that may have etcd data.
 func (c *Client) PossibleMembers(ctx context.Context, cluster fleet.Cluster) ([]fleet.Server, error) {
 	return c.Store.ControlPlanes(ctx, cluster, append([]fleet.State{fleet.Installing, fleet.Broken}, fleet.NodeStates...)...)
+}
+
+// Nodes lists the control planes that run as nodes. It includes those of a duplicate record that have joined this etcd.
+func (c *Client) Nodes(ctx context.Context, cluster fleet.Cluster) ([]fleet.Server, error) {
+	own, err := c.Store.ControlPlanes(ctx, cluster, fleet.NodeStates...)
+	if err != nil {
+		return nil, err
+	}
+	foreign, err := duplicate.Members(ctx, c.Store, cluster, own, cluster.Health.Members)
+	return append(own, foreign...), err
 }
 
 // Service queries the state of a control plane's etcd service.

@@ -24,8 +24,8 @@ func (c *Client) CheckNotMember(ctx context.Context, cluster fleet.Cluster, s fl
 	if len(planes) == 0 {
 		return fleet.Errorf(fleet.Refused, "cluster %s has no control plane other than %s: its etcd would be lost", cluster.Name, s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeNoControlPlane}).
-			WithHint("if it is already lost, create a new cluster: %s. To restore a backup into it, see \"All control planes are lost\" in docs/guides/disaster-recovery.md",
-				fleet.Command("cluster create", fleet.NamePlaceholder))
+			WithHint("if it is already lost, restore a backup: %s",
+				fleet.Command("cluster recover", cluster.Name, "--identity", "FILE", "--with", s.Ref()))
 	}
 
 	var unreachable []string

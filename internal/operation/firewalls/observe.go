@@ -19,7 +19,11 @@ func (o *Operations) ObserveClusterNetwork(ctx context.Context, c fleet.Cluster,
 	if err != nil {
 		return fleet.ClusterNetwork{}, err
 	}
-	if c.BootstrappedAt.IsZero() {
+	isRebuilding, err := o.Store.IsRebuilding(ctx, c)
+	if err != nil {
+		return fleet.ClusterNetwork{}, err
+	}
+	if isUnknown := isRebuilding && record.Ingress.ControlPlanes.Hash == ""; isUnknown || c.BootstrappedAt.IsZero() {
 		balancer, err := o.isBehindBalancer(ctx, c, record, members)
 		return fleet.ClusterNetwork{Balancer: balancer}, err
 	}

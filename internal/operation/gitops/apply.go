@@ -173,6 +173,7 @@ func (a *applier) stageDocuments(ctx context.Context, docs fleetfile.Fleet) (err
 	}
 	stageEach(ctx, a, docs.Schematics, a.stageSchematic)
 	stageEach(ctx, a, docs.Configs, a.stageConfig)
+	a.completeFromBackups(docs.Clusters)
 	a.stageClusters(ctx, docs.Clusters)
 	if a.refuseRenamedClusters(docs.Servers) { // every server would be refused, too
 		return ctx.Err()
@@ -180,7 +181,7 @@ func (a *applier) stageDocuments(ctx context.Context, docs fleetfile.Fleet) (err
 	a.stageServers(ctx, a.withoutDeletedServers(docs.Servers, docs.WorkerGroups))
 	if len(a.refusals) == 0 {
 		stageEach(ctx, a, docs.Clusters, func(ctx context.Context, doc fleetfile.Cluster) (string, error) {
-			return a.stageCloud(ctx, doc, hasWorkers(docs, doc.Name))
+			return a.stageCloud(ctx, doc, docs)
 		})
 	}
 	stageEach(ctx, a, docs.WorkerGroups, a.stageGroup)

@@ -36,7 +36,7 @@ type controlPlanePlan struct {
 }
 
 // stageCloud plans what the field cloud orders. It runs after the servers are staged, because they may be control planes.
-func (a *applier) stageCloud(ctx context.Context, doc fleetfile.Cluster, hasWorkers bool) (id string, err error) {
+func (a *applier) stageCloud(ctx context.Context, doc fleetfile.Cluster, docs fleetfile.Fleet) (id string, err error) {
 	c, _ := a.findCluster(doc.Name)
 	old := a.before.specs[c.ID]
 	if doc.Cloud == nil {
@@ -56,7 +56,7 @@ func (a *applier) stageCloud(ctx context.Context, doc fleetfile.Cluster, hasWork
 	}
 
 	if c.BootstrappedAt.IsZero() {
-		err = a.stageCreation(ctx, doc, account, spec, hasWorkers)
+		err = a.stageCreation(ctx, doc, account, spec, docs)
 	} else {
 		err = a.stageControlPlanes(ctx, c, old, spec)
 	}

@@ -25,7 +25,7 @@ import (
 
 // stageCreation orders the first control planes of a cluster that has never run, unless it has some or a predecessor.
 func (a *applier) stageCreation(
-	ctx context.Context, doc fleetfile.Cluster, account fleet.Account, spec fleet.ClusterSpec, hasWorkers bool,
+	ctx context.Context, doc fleetfile.Cluster, account fleet.Account, spec fleet.ClusterSpec, docs fleetfile.Fleet,
 ) error {
 	c, _ := a.findCluster(doc.Name)
 	orders, err := a.m.Store.Orders(ctx, store.OrderFilter{ClusterID: c.ID, Open: true})
@@ -49,11 +49,18 @@ func (a *applier) stageCreation(
 		return err
 	}
 	planes := spec.ControlPlanes
-	predecessor, err := project.FindPredecessor(ctx, c)
+	predecessor, err := project.FindPredecessor(ctx, c, poolPrefixes(docs, c.Name))
+	setup := setupOf(doc, hasWorkers(docs, c.Name))
+	_, exists := a.before.Clusters[c.ID]
 	switch {
 	case err != nil:
 		return err
 	case len(predecessor.Names()) > 0:
+		if isFromBackup := slices.ContainsFunc(a.request.Backups, isBackupOf(c)); isFromBackup && !exists {
+			if err := a.addRecipes(c, setup); err != nil {
+				return err
+			}
+		}
 		return a.stagePredecessor(ctx, doc, account, spec, predecessor)
 	case len(a.after.controlPlanesOf(c.ID)) > 0:
 		a.warn("cloud", fleet.Errorf(fleet.Invalid, "cluster %s has assigned control planes, so none is ordered until it runs", c.Name).
@@ -68,8 +75,8 @@ func (a *applier) stageCreation(
 		Type: planes.Type, Locations: planes.Locations, ControlPlanes: planes.Count,
 		CreateNetwork: spec.CreateNetwork, CreateLoadBalancer: spec.CreateLoadBalancer,
 	}
-	if _, exists := a.before.Clusters[c.ID]; !exists {
-		if err := a.addRecipes(c, setupOf(doc, hasWorkers)); err != nil {
+	if !exists {
+		if err := a.addRecipes(c, setup); err != nil {
 			return err
 		}
 	}
@@ -91,7 +98,7 @@ func (a *applier) addCreation(doc fleetfile.Cluster, q *cloud.Quote, count int) 
 	plan.Warnings = slices.Concat(plan.Warnings, clusterspec.Warnings(count, true))
 	if doc.Secrets != (fleetfile.Value{}) {
 		plan.Warnings = append(plan.Warnings, "It keeps its secrets, but starts with an empty etcd. "+
-			"To get its workloads back, restore a backup afterward.")
+			"To get its workloads back afterward: "+fleet.Command("cluster recover", c.Name, "--identity", "FILE", "--roll-back").Command)
 	}
 	a.addResourcePlan(plan)
 	a.noteControlPlanes(c, 0, count)
@@ -115,10 +122,10 @@ func (a *applier) stagePredecessor(
 	c, _ := a.findCluster(doc.Name)
 	found := fmt.Sprintf("account %s has resources of an earlier cluster named %s: %s",
 		account.Name, c.Name, fleet.JoinTruncated(p.Names(), 5))
-	if doc.Secrets == (fleetfile.Value{}) {
+	if _, wasImported := a.before.parts[c.ID]["secrets"]; doc.Secrets == (fleetfile.Value{}) && !wasImported {
 		return fleet.Errorf(fleet.Refused, "%s", found).
-			WithHint("to adopt or recover it, add its secrets to the files, or import them: %s. "+
-				"For a new cluster, choose another name, or delete them: %s",
+			WithHint("to adopt or recover it, add its secrets to the files, take them from a backup with --from-backup DIR, "+
+				"or import them: %s. For a new cluster, choose another name, or delete them: %s",
 				fleet.Command("cluster adopt", c.Name, "--talosconfig", "@FILE"), fleet.Command("account leftovers", account.Name))
 	}
 
@@ -144,11 +151,11 @@ func (a *applier) stagePredecessor(
 		a.addWrite(func(ctx context.Context, e *store.Edit) error { return e.UpdateCluster(ctx, c) })
 	}
 
-	hint := fleet.Advicef("adopt its nodes after the apply: %s", fleet.Command("cluster adopt", c.Name))
+	restore := fleet.Command("cluster recover", c.Name, "--identity", "FILE", "--predecessor-stopped")
+	hint := fleet.Advicef("adopt its nodes after the apply: %s. If they are lost, restore a backup: %s",
+		fleet.Command("cluster adopt", c.Name), restore)
 	if len(p.ControlPlanes) == 0 {
-		hint = fleet.Advicef("its control planes are gone. Order one with %s, and restore a backup: %s",
-			fleet.Command("server create", "", "--cluster", c.Name, "--role", string(fleet.ControlPlane)),
-			fleet.Command("cluster recover", c.Name))
+		hint = fleet.Advicef("its control planes are gone. Restore a backup after the apply: %s", restore)
 	}
 	a.warn("cloud", fleet.Errorf(fleet.Invalid, "nothing is ordered, because %s", found).WithHint("%s", hint))
 	return nil
@@ -173,10 +180,23 @@ func setupOf(doc fleetfile.Cluster, hasWorkers bool) client.ClusterSetup {
 	return setup
 }
 
+func isBackupOf(c fleet.Cluster) func(client.BackupIdentity) bool {
+	return func(b client.BackupIdentity) bool { return b.Cluster == c.Name }
+}
+
+// poolPrefixes returns what the names of a cluster's pool members begin with.
+func poolPrefixes(docs fleetfile.Fleet, cluster string) (all []string) {
+	for _, g := range docs.WorkerGroups {
+		if pool, isIts := strings.CutPrefix(g.Name, cluster+"/"); isIts {
+			all = append(all, cluster+"-"+pool)
+		}
+	}
+	return all
+}
+
 func hasWorkers(docs fleetfile.Fleet, cluster string) bool {
-	isPool := func(g fleetfile.WorkerGroup) bool { return strings.HasPrefix(g.Name, cluster+"/") }
 	isWorker := func(s fleetfile.Server) bool { return s.Cluster == cluster && s.Role != client.ControlPlane }
-	return slices.ContainsFunc(docs.WorkerGroups, isPool) || slices.ContainsFunc(docs.Servers, isWorker)
+	return len(poolPrefixes(docs, cluster)) > 0 || slices.ContainsFunc(docs.Servers, isWorker)
 }
 
 // addRecipes puts the patches of a setup before the document's, which can override or replace them.

@@ -127,3 +127,18 @@ func (a *applier) backupPlan(doc fleetfile.Backups, old fleet.BackupPlan) (p fle
 	p, err = manage.ValidBackupPlan(old.ClusterID, p)
 	return p, fleetfile.AtField("backups", err)
 }
+
+// stageApproval switches approvals on. Switching them off needs an approval, which files cannot request.
+func (a *applier) stageApproval(c fleet.Cluster, wanted *bool) error {
+	if wanted == nil || *wanted == a.before.approvals[c.ID] {
+		return nil
+	}
+	if !*wanted {
+		return fleetfile.AtField("requireApproval", fleet.Errorf(fleet.Refused, "disabling approvals for cluster %s needs approval", c.Name).
+			WithHint("files cannot request it. Disable them first: %s", fleet.Command("approval disable", c.Name)))
+	}
+	a.after.approvals[c.ID] = true
+	a.addWrite(func(ctx context.Context, e *store.Edit) error { return e.RequireApproval(ctx, c.ID, true) })
+	a.addEvent("cluster.approval", "cluster", c.ID, c.Name+" requires approvals")
+	return nil
+}

@@ -169,6 +169,9 @@ func (a *applier) stageClusterParts(ctx context.Context, c fleet.Cluster, doc fl
 	if err := a.stageBackups(c, doc.Backups); err != nil {
 		return err
 	}
+	if err := a.stageApproval(c, doc.RequireApproval); err != nil {
+		return err
+	}
 	return a.stageFirewall(c, doc.Firewall)
 }
 

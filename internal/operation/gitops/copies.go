@@ -28,7 +28,7 @@ func (a *applier) checkCopies(docs []fleetfile.Cluster) {
 				err := fleet.Errorf(fleet.Refused, "cluster %s has the same %s as the running cluster %s", c.Name, what, other.Name)
 				a.refuse(doc.Source.At(path), err.WithHint("%s", hint))
 			}
-			if !slices.Equal(c.Secrets, old.Secrets) && doc.Secrets != (fleetfile.Value{}) && sharesCA(c, other) {
+			if !slices.Equal(c.Secrets, old.Secrets) && doc.Secrets != (fleetfile.Value{}) && machineconfig.CAMatcher(&c)(&other) {
 				refuse("secrets", "CA", "for an independent copy, remove this line")
 			}
 			if c.Endpoint != old.Endpoint && c.Endpoint == other.Endpoint {
@@ -39,9 +39,4 @@ func (a *applier) checkCopies(docs []fleetfile.Cluster) {
 			}
 		}
 	}
-}
-
-func sharesCA(a, b fleet.Cluster) bool {
-	theirs := machineconfig.CAFingerprints(&b)
-	return slices.ContainsFunc(machineconfig.CAFingerprints(&a), func(ca string) bool { return slices.Contains(theirs, ca) })
 }

@@ -210,6 +210,9 @@ func (x *exporter) cluster(c fleet.Cluster) fleetfile.Cluster {
 		doc.Secrets = x.secret(id, "secrets", string(c.Secrets))
 	}
 
+	if x.approvals[c.ID] {
+		doc.RequireApproval = new(true)
+	}
 	for _, g := range x.gates[c.ID] {
 		doc.Gates[g.Name] = gateSettings(g)
 	}

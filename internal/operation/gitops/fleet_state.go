@@ -20,10 +20,11 @@ type fleetState struct {
 	groups    map[string]fleet.WorkerGroup
 	rules     []fleet.Rule // in their order
 
-	policies  map[string]fleet.Policy // this and the next three are by the cluster's ID
+	policies  map[string]fleet.Policy // this and the next four are by the cluster's ID
 	gates     map[string][]fleet.Gate
 	backups   map[string]fleet.BackupPlan
 	firewalls map[string]fleet.FirewallSettings
+	approvals map[string]bool
 
 	// These are by the cluster's ID, too. specs lacks the resources that a user has unlinked.
 	specs, storedSpecs map[string]fleet.ClusterSpec
@@ -82,7 +83,7 @@ func (f *Files) loadState(ctx context.Context) (st *fleetState, err error) {
 
 func (f *Files) loadClusterSettings(ctx context.Context, st *fleetState) (err error) {
 	st.policies, st.gates, st.backups = map[string]fleet.Policy{}, map[string][]fleet.Gate{}, map[string]fleet.BackupPlan{}
-	st.addons = map[string]map[string]fleet.Addon{}
+	st.addons, st.approvals = map[string]map[string]fleet.Addon{}, map[string]bool{}
 	st.specs, st.storedSpecs = map[string]fleet.ClusterSpec{}, map[string]fleet.ClusterSpec{}
 	st.ordered, st.orderedNames = map[string]fleet.Order{}, map[string]bool{}
 	for id := range st.Clusters {
@@ -95,6 +96,9 @@ func (f *Files) loadClusterSettings(ctx context.Context, st *fleetState) (err er
 		}
 		st.addons[id] = lists.KeyBy(addons, func(a fleet.Addon) string { return a.Name })
 		if st.policies[id], err = f.m.Store.Policy(ctx, id); err != nil {
+			return err
+		}
+		if st.approvals[id], err = f.m.Store.RequiresApproval(ctx, id); err != nil {
 			return err
 		}
 		if st.gates[id], err = f.m.Store.Gates(ctx, id); err != nil {
@@ -143,7 +147,7 @@ func (st *fleetState) clone() *fleetState {
 	return &fleetState{
 		Records: st.Clone(), accounts: maps.Clone(st.accounts), servers: maps.Clone(st.servers), notifiers: maps.Clone(st.notifiers),
 		rules: slices.Clone(st.rules), policies: maps.Clone(st.policies), gates: maps.Clone(st.gates), backups: maps.Clone(st.backups),
-		firewalls: maps.Clone(st.firewalls), groups: maps.Clone(st.groups), orderedByGroup: st.orderedByGroup, parts: maps.Clone(st.parts),
+		firewalls: maps.Clone(st.firewalls), approvals: maps.Clone(st.approvals), groups: maps.Clone(st.groups), orderedByGroup: st.orderedByGroup, parts: maps.Clone(st.parts),
 		addons: maps.Clone(st.addons), specs: maps.Clone(st.specs), ordered: st.ordered, orderedNames: st.orderedNames,
 	}
 }

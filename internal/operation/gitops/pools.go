@@ -110,7 +110,7 @@ func (a *applier) withoutDeletedServers(servers []fleetfile.Server, pools []flee
 	prefixes := lists.KeyBy(pools, func(pool fleetfile.WorkerGroup) string { return strings.Replace(pool.Name, "/", "-", 1) })
 	return slices.DeleteFunc(slices.Clone(servers), func(doc fleetfile.Server) bool {
 		name := path.Base(doc.Name)
-		_, isMember := prefixes[nodepool.MemberPrefix(name)]
+		_, isMember := prefixes[fleet.NumberedPrefix(name)]
 		if !isMember && !a.before.orderedNames[name] || doc.Address != "" || known.ids[doc.Name] != nil {
 			return false
 		}

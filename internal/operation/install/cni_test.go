@@ -44,7 +44,7 @@ func TestAnInstallGivesManifestsTimeToInstallACNI(t *testing.T) {
 
 		var data bytes.Buffer
 		l.WithNode(t, "basement", func(n *talos.Node) error { return n.WriteEtcdSnapshot(ctx, &data) })
-		snapshot, err := l.ClusterOps.ImportSnapshot(ctx, "test", cluster, "etcd.db", &data)
+		snapshot, err := l.ClusterOps.ImportSnapshot(ctx, "test", cluster, "etcd.db", time.Time{}, &data)
 		must(err)
 		_, err = l.TryStart(t, verb.Recover.Kind, cluster, `{"yes": true, "rollBack": true, "snapshot": "`+snapshot.ID+`"}`)
 		operationtest.WantError(t, "a recovery meanwhile", err, "another operation", "operation skip "+op.ID)

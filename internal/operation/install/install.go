@@ -11,6 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/fleet/verdict"
+	"github.com/talos-manager/talos-manager/internal/manage/duplicate"
 	"github.com/talos-manager/talos-manager/internal/manage/patches"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/privatelink"
@@ -105,6 +106,13 @@ func (o *Operations) Install(ctx context.Context, actor, ref string, options Opt
 
 func (o *Operations) checkServerAndConfig(ctx context.Context, s fleet.Server) error {
 	if err := o.checkInstallable(s); err != nil {
+		return err
+	}
+	records, err := o.Renderer.Records(ctx) // the cluster of a quote is not stored
+	if err != nil {
+		return err
+	}
+	if err := duplicate.CheckIsOriginal(ctx, o.Store, o.Drivers, records.Clusters[s.Assignment.ClusterID]); err != nil {
 		return err
 	}
 	v, err := o.Renderer.CheckConfig(ctx, s)

@@ -17,6 +17,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/operation/firewalls"
 	"github.com/talos-manager/talos-manager/internal/operation/node"
 	"github.com/talos-manager/talos-manager/internal/operation/nodepool"
+	"github.com/talos-manager/talos-manager/internal/operation/recovery"
 	"github.com/talos-manager/talos-manager/internal/operation/teardown"
 )
 
@@ -25,7 +26,9 @@ func TestVerbsAndDefinitionsAgree(t *testing.T) {
 	t.Parallel()
 	r := operation.New(operation.Env{Renderer: &patches.Renderer{}, Now: time.Now})
 	fw := firewalls.New(r)
-	o := New(r, cluster.New(r, fw), fw)
+	clusters := cluster.New(r, fw)
+	o := New(r, clusters, fw)
+	recovery.Register(r, recovery.Parts{Clusters: clusters})
 	teardown.Register(r, fw, node.New(r, fw))
 	orders := cloud.New(o.Runner, &manage.Manager{}, nil, o)
 	controlplanes.New(r, orders, nil)

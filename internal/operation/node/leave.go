@@ -112,7 +112,7 @@ func (o *Operations) checkCanLeaveEtcd(ctx context.Context, req operation.Reques
 
 // otherControlPlanes lists the cluster's control plane nodes except req.Server.
 func (o *Operations) otherControlPlanes(ctx context.Context, req operation.Request) ([]fleet.Server, error) {
-	all, err := o.Store.ControlPlanes(ctx, req.Cluster, fleet.NodeStates...)
+	all, err := o.Etcd.Nodes(ctx, req.Cluster)
 	return slices.DeleteFunc(all, func(s fleet.Server) bool { return s.ID == req.Server.ID }), err
 }
 

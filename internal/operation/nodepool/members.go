@@ -5,8 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/lists"
@@ -260,13 +258,4 @@ func (m Member) isTargetOf(op fleet.Operation) bool {
 		return op.Kind == verb.ReplaceWorker.Kind
 	}
 	return m.State == client.MemberLeaving && op.ServerID != "" && op.ServerID == m.Server.ID
-}
-
-// MemberPrefix returns CLUSTER-POOL for a server named CLUSTER-POOL-N, and "" for a name without a number.
-func MemberPrefix(name string) string {
-	i := strings.LastIndex(name, "-")
-	if _, err := strconv.Atoi(name[i+1:]); err != nil || i < 0 {
-		return ""
-	}
-	return name[:i]
 }

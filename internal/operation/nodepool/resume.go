@@ -120,7 +120,7 @@ func (ps *Pools) FindFormerMembers(ctx context.Context, driver provider.Driver, 
 	ordersByID := lists.KeyBy(orders, func(o fleet.Order) string { return o.ID })
 
 	for _, listed := range listing.Servers {
-		isNamedLikeMember := MemberPrefix(listed.Name) == c.Name+"-"+g.Name
+		isNamedLikeMember := fleet.NumberedPrefix(listed.Name) == c.Name+"-"+g.Name
 		if !isNamedLikeMember || listed.Order == "" || slices.Contains(g.Hold.NonMembers, listed.Name) {
 			continue
 		}

@@ -66,6 +66,9 @@ func (o *clusters) findAndCheckDoomed(ctx context.Context, req destroyClusterReq
 	if err := o.checkNoUserOperation(ctx, req.Cluster); err != nil {
 		return d, err
 	}
+	if err := o.checkNoForeignMembers(ctx, req.Cluster); err != nil {
+		return d, err
+	}
 	if err := o.checkWipeable(ctx, req.Cluster, d); err != nil {
 		return d, err
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/resourceplan"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
 )
 
@@ -32,14 +33,14 @@ func (o *clusters) destroyClusterQuestion(ctx context.Context, req destroyCluste
 		return q, err
 	}
 
-	p := d.plan(req.Options.DeleteRecord)
+	p := d.plan(req.Options)
 	p.Summary, p.Notes = q.Title, append(p.Notes, describeBackupFiles(plan, backups))
 	req.SetResources(p)
 	q.Text = strings.Join(describeDestruction(p), "\n")
 	return q, nil
 }
 
-func (d doomedCluster) plan(deletesRecord bool) (p client.ResourcePlan) {
+func (d doomedCluster) plan(options verb.DestroyClusterOptions) (p client.ResourcePlan) {
 	for _, s := range slices.Concat(d.Servers, d.Wipe) {
 		if p.Rows = append(p.Rows, s.row); s.ID != "" {
 			p.Consent.Delete = append(p.Consent.Delete, s.Name)
@@ -56,7 +57,7 @@ func (d doomedCluster) plan(deletesRecord bool) (p client.ResourcePlan) {
 	}
 
 	p.Rows = slices.Concat(p.Rows, ResourceRows(client.ActionDelete, d.Delete), ResourceRows(client.ActionKeep, d.Stays))
-	if deletesRecord {
+	if options.DeleteRecord {
 		p.Notes = append(p.Notes, "The cluster record is deleted, with its secrets, patches and stored etcd snapshots.")
 	} else {
 		p.Notes = append(p.Notes, "The cluster record is kept, with its secrets and patches.")
@@ -67,6 +68,9 @@ func (d doomedCluster) plan(deletesRecord bool) (p client.ResourcePlan) {
 	}
 	if len(d.Stays) > 0 {
 		p.Warnings = append(p.Warnings, DescribeStaying(d.Stays))
+	}
+	if !options.DeleteVolumes && slices.ContainsFunc(d.Stays, func(r provider.Resource) bool { return r.Kind == provider.Volume }) {
+		p.Notes = append(p.Notes, "Volumes are kept. Delete them now with --delete-volumes, or later with talos-manager orphan delete.")
 	}
 	return p
 }

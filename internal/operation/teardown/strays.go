@@ -9,6 +9,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
+	"github.com/talos-manager/talos-manager/internal/manage/duplicate"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/remote/kube"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -63,6 +64,31 @@ func (o *clusters) checkNoStrayNodes(ctx context.Context, c fleet.Cluster, delet
 			WithHint("%s. Then repeat the command. Or keep the cluster's secrets: %s", remedy, fleet.Command("down", c.Name, "--keep-record"))
 	}
 	return ctx.Err()
+}
+
+// checkNoForeignMembers refuses to delete control planes whose votes the etcd of another record needs.
+func (o *clusters) checkNoForeignMembers(ctx context.Context, c fleet.Cluster) error {
+	others, err := duplicate.Find(ctx, o.Store, c)
+	if len(others) == 0 {
+		return err
+	}
+	own, err := o.runner.Etcd.PossibleMembers(ctx, c)
+	if len(own) == 0 {
+		return err
+	}
+	members := o.runner.Etcd.Inspect(ctx, c, own).Records()
+	if len(members) == 0 {
+		members = c.Health.Members
+	}
+	foreign, err := duplicate.Members(ctx, o.Store, c, own, members)
+	if len(foreign) == 0 {
+		return err
+	}
+	return fleet.Errorf(fleet.Refused, "etcd of cluster %s has the member %s, which belongs to another cluster record",
+		c.Name, foreign[0].Name).
+		WithCause(fleet.Cause{Code: fleet.CodeDuplicate}).
+		WithHint("deleting its control planes together could stop both. First remove them one at a time, such as: %s",
+			fleet.Command("server destroy", own[0].Ref()))
 }
 
 // wasLastIn reports whether a server was in the cluster, and no operation has removed it. Without any operation, as after

@@ -12,6 +12,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/manage/cloudproject"
 	"github.com/talos-manager/talos-manager/internal/manage/patches"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/balancer"
@@ -195,6 +196,15 @@ func (o *clusters) finishDestroyCluster(ctx context.Context, run *workflow.Run) 
 		return err
 	}
 	balancer.Update(ctx, o.runner, run, run.Operation().ClusterID)
+	for _, accountID := range d.Accounts {
+		p, err := cloudproject.Open(ctx, o.Store, o.Drivers, accountID)
+		if err == nil {
+			err = p.LabelLeftVolumes(ctx, run.Operation().ClusterID, d.Kubernetes.Volumes)
+		}
+		if err != nil { // they can still be deleted at Hetzner
+			run.Log(ctx, "the remaining volumes were not labeled: %v", err)
+		}
+	}
 
 	orderIDs := lists.Map(d.Servers, func(s doomedServer) string { return s.OrderID })
 	return o.TidyUp(ctx, run, orderIDs, d.Stays)

@@ -86,3 +86,19 @@ func ReadArchive(src io.Reader, key []byte, visit func(File) error) error {
 		}
 	}
 }
+
+// ReadSnapshot decrypts a backup and calls visit with its etcd snapshot.
+func ReadSnapshot(src io.Reader, key []byte, visit func(io.Reader) error) error {
+	found := false
+	err := ReadArchive(src, key, func(f File) error {
+		if f.Name != SnapshotFile {
+			return nil
+		}
+		found = true
+		return visit(f.Data)
+	})
+	if err == nil && !found {
+		return fleet.Errorf(fleet.Invalid, "the backup has no etcd snapshot").WithHint("choose another backup")
+	}
+	return err
+}

@@ -18,7 +18,8 @@ const (
 	// helmFieldManager lets Helm take our objects over without conflicts, and drop the fields that it no longer sets.
 	helmFieldManager = "helm"
 	// ownerAnnotation tells our objects from Helm's, which have the same field manager.
-	ownerAnnotation = "talos-manager/addon"
+	ownerAnnotation       = "talos-manager/addon"
+	helmReleaseAnnotation = "meta.helm.sh/release-name"
 )
 
 // ChartObject is an object of an add-on, as it was when ReadChartObject read it.
@@ -75,7 +76,7 @@ func (o ChartObject) IsTerminating() bool { return o.live.GetDeletionTimestamp()
 // OtherOwner describes who manages the object. It returns "" if owner does, or if the object does not exist.
 func (o ChartObject) OtherOwner(owner string) string {
 	annotations := o.live.GetAnnotations()
-	if release := annotations["meta.helm.sh/release-name"]; release != "" {
+	if release := annotations[helmReleaseAnnotation]; release != "" {
 		return "Helm release " + release
 	}
 	for _, manager := range foreignManagers(&o.live, nil) {

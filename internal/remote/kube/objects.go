@@ -106,8 +106,8 @@ func (c *Cluster) getJSONPage(ctx context.Context, urlPath, selector, continueTo
 }
 
 // UnreadyPods lists the pods that should run but are not Ready, as "namespace/name". It skips finished and terminating pods,
-// because others replace them.
-func (c *Cluster) UnreadyPods(ctx context.Context) (all []string, err error) {
+// because others replace them, and the pods on the excepted nodes.
+func (c *Cluster) UnreadyPods(ctx context.Context, except ...string) (all []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	for page := (metav1.ListOptions{Limit: maxObjects}); ; {
@@ -118,7 +118,7 @@ func (c *Cluster) UnreadyPods(ctx context.Context) (all []string, err error) {
 		for i := range l.Items {
 			p := &l.Items[i]
 			ended := p.DeletionTimestamp != nil || p.Status.Phase == corev1.PodSucceeded || p.Status.Phase == corev1.PodFailed
-			if !ended && !isPodReady(p) {
+			if !ended && !isPodReady(p) && !slices.Contains(except, p.Spec.NodeName) {
 				all = append(all, types.NamespacedName{Namespace: p.Namespace, Name: p.Name}.String())
 			}
 		}

@@ -22,6 +22,10 @@ type ResourceDriver interface {
 	CreateResource(ctx context.Context, o fleet.ResourceOrder, manager, networkID string) error
 	// DeleteResource deletes a load balancer, a volume or a network. It returns nil if there is no such resource.
 	DeleteResource(ctx context.Context, r Resource) error
+	// SetLabels adds labels to a load balancer, a volume or a network, and keeps those in r.Labels.
+	SetLabels(ctx context.Context, r Resource, labels map[string]string) error
+	// DetachVolume detaches a volume from whichever server has it. It returns Conflict if that takes long.
+	DetachVolume(ctx context.Context, r Resource) error
 	// DeleteEmptySpreadGroups deletes the placement groups that the manager has created and that hold no server.
 	DeleteEmptySpreadGroups(ctx context.Context, manager string) error
 	// DeleteUnusedFirewalls deletes the firewalls of an owner (see FirewallDriver) that protect no server. It returns

@@ -34,3 +34,12 @@ func (a *api) destroyLeftover(ctx context.Context, in *leftoverInput) (*body[cli
 	op, err := a.Operations.Start(ctx, access.Actor(ctx), verb.DestructionVerb().Kind, s.ID, []byte(`{"yes": true}`))
 	return a.operationResponse(ctx, op, err)
 }
+
+func (a *api) deleteLeftover(ctx context.Context, in *struct {
+	ByRef
+	ID   string `path:"id" doc:"its ID at Hetzner"`
+	Body client.LeftoverDeletion
+},
+) (*body[client.Ref], error) {
+	return respond(client.Ref{ID: in.ID, Name: in.Body.Name}, a.Orphans.Delete(ctx, access.Actor(ctx), in.Ref, in.ID, in.Body))
+}

@@ -101,6 +101,8 @@ func (a *api) accountRoutes(h huma.API) {
 	addRoute(a, h, "list-leftovers", "GET /leftovers", "List orphaned resources in Cloud projects", a.listLeftovers)
 	addRoute(a, h, "take-over-leftover", "POST /accounts/{ref}/leftovers/{id}/take-over", "Adopt an orphaned server that has the manager's label", a.takeOverLeftover)
 	addRoute(a, h, "destroy-leftover", "POST /accounts/{ref}/leftovers/{id}/destroy", "Delete an unassigned server that has the manager's label", a.destroyLeftover, statusAccepted)
+	addRoute(a, h, "delete-leftover", "POST /accounts/{ref}/leftovers/{id}/delete",
+		"Delete a volume, load balancer or network that a cluster left", a.deleteLeftover)
 	addRoute(a, h, "sync-account", "POST /accounts/{ref}/sync", "Sync the servers of an account", a.syncAccount)
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"strconv"
+	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
@@ -38,14 +39,15 @@ func (a *api) listSnapshots(ctx context.Context, in *ByRef) (*body[client.List[c
 }
 
 func toSnapshot(s fleet.EtcdSnapshot) client.EtcdSnapshot {
-	return client.EtcdSnapshot{ID: s.ID, Source: s.Source, Revision: s.Revision, Size: s.Size, MadeAt: s.MadeAt}
+	return client.EtcdSnapshot{ID: s.ID, Source: s.Source, Revision: s.Revision, Size: s.Size, MadeAt: s.MadeAt, TakenAt: s.TakenAt}
 }
 
 // uploadInput is a request whose body is streamed, because it may not fit into memory.
 type uploadInput struct {
 	ByRef
-	File string `query:"file" maxLength:"200" doc:"name of the file"`
-	data io.Reader
+	File    string    `query:"file" maxLength:"200" doc:"name of the file"`
+	TakenAt time.Time `query:"takenAt" doc:"when the snapshot was taken, if known"`
+	data    io.Reader
 }
 
 // Resolve implements huma.Resolver.
@@ -55,7 +57,7 @@ func (in *uploadInput) Resolve(c huma.Context) []error {
 }
 
 func (a *api) uploadSnapshot(ctx context.Context, in *uploadInput) (*body[client.EtcdSnapshot], error) {
-	s, err := a.ClusterOps.ImportSnapshot(ctx, access.Actor(ctx), in.Ref, in.File, in.data)
+	s, err := a.ClusterOps.ImportSnapshot(ctx, access.Actor(ctx), in.Ref, in.File, in.TakenAt, in.data)
 	return respond(toSnapshot(s), err)
 }
 

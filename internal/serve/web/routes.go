@@ -136,6 +136,7 @@ func (s *site) pages() map[string]page.PageRoute {
 		"/clusters/{ref}/backup":            page.Show("start-routine-operation", s.backups.LoadBackupPage),
 		"/clusters/{ref}/backup-plan":       page.Show("set-backup-plan", s.backups.LoadPlanPage),
 		"/clusters/{ref}/backup-key":        page.Show("set-backup-plan", s.backups.LoadKeyPage),
+		"/clusters/{ref}/restore-backup":    page.Show("take-etcd-snapshot", s.backups.LoadRestoreBackupPage),
 		"/clusters/{ref}/restore-test":      page.Show("note-drill", s.backups.LoadRestoreTestPage),
 		"/clusters/{ref}/restore-test/last": page.Show("list-drills", s.backups.LoadRestoreRunPage),
 
@@ -196,6 +197,7 @@ func (s *site) cloudPages() map[string]page.PageRoute {
 		page.OrdersPath:           page.Show("list-orders", s.orders.LoadListPage),
 
 		"/accounts/{ref}/leftovers/{id}/destroy": page.Show("destroy-leftover", s.settings.LoadDeleteLeftoverPage),
+		"/accounts/{ref}/leftovers/{id}/delete":  page.Show("delete-leftover", s.settings.LoadDeleteResourcePage),
 	}
 }
 
@@ -207,6 +209,7 @@ func (s *site) cloudActions() map[string]page.FormRoute {
 
 		"POST /accounts/{ref}/leftovers/{id}/take-over": page.Do("take-over-leftover", s.settings.TakeOverLeftover),
 		"POST /accounts/{ref}/leftovers/{id}/destroy":   page.Do("destroy-leftover", s.settings.DeleteLeftover),
+		"POST /accounts/{ref}/leftovers/{id}/delete":    page.Do("delete-leftover", s.settings.DeleteResource),
 	}
 }
 
@@ -382,6 +385,7 @@ func (s *site) backupActions() map[string]page.FormRoute {
 		"POST /clusters/{ref}/backup-plan":       page.Do("set-backup-plan", s.backups.ChangePlan),
 		"POST /clusters/{ref}/backup-key":        page.Do("set-backup-plan", s.backups.ReplaceKey),
 		"POST /clusters/{ref}/backup-key/file":   page.Do("set-backup-plan", s.backups.DownloadKey),
+		"POST /clusters/{ref}/restore-backup":    page.Do("take-etcd-snapshot", s.backups.RestoreBackup),
 		"POST /clusters/{ref}/restore-test":      page.Do("note-drill", s.backups.StartRestoreTest),
 		"POST /clusters/{ref}/checklist/dismiss": page.Do("update-cluster", s.DismissChecklistItem),
 	}

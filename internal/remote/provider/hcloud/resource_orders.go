@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"net"
 	"time"
 
@@ -120,4 +121,33 @@ func (d *Driver) DeleteResource(ctx context.Context, r provider.Resource) (err e
 		return nil
 	}
 	return d.wrapError(ctx, err, "delete %s", r.Title())
+}
+
+// SetLabels implements provider.ResourceDriver.
+func (d *Driver) SetLabels(ctx context.Context, r provider.Resource, labels map[string]string) error {
+	all := map[string]string{} // an update replaces all of them
+	maps.Copy(all, r.Labels)
+	maps.Copy(all, labels)
+	return d.retryWhileLocked(ctx, func() (err error) {
+		switch id := numericID(r.ID); r.Kind {
+		case provider.Balancer:
+			_, _, err = d.api.LoadBalancer.Update(ctx, &hcloud.LoadBalancer{ID: id}, hcloud.LoadBalancerUpdateOpts{Labels: all})
+		case provider.Volume:
+			_, _, err = d.api.Volume.Update(ctx, &hcloud.Volume{ID: id}, hcloud.VolumeUpdateOpts{Labels: all})
+		case provider.CloudNetwork:
+			_, _, err = d.api.Network.Update(ctx, &hcloud.Network{ID: id}, hcloud.NetworkUpdateOpts{Labels: all})
+		default:
+			return fleet.Errorf(fleet.Invalid, "hcloud: the manager does not label %s", r.Title())
+		}
+		return d.wrapError(ctx, err, "label %s", r.Title())
+	})
+}
+
+// DetachVolume implements provider.ResourceDriver.
+func (d *Driver) DetachVolume(ctx context.Context, r provider.Resource) error {
+	_, err := d.runAction(ctx, "detach "+r.Title(), func() (*hcloud.Action, error) {
+		action, _, err := d.api.Volume.Detach(ctx, &hcloud.Volume{ID: numericID(r.ID)})
+		return action, err
+	})
+	return err
 }

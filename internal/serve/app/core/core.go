@@ -26,6 +26,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/operation/node"
 	"github.com/talos-manager/talos-manager/internal/operation/nodepool"
 	"github.com/talos-manager/talos-manager/internal/operation/reconcile"
+	"github.com/talos-manager/talos-manager/internal/operation/recovery"
 	"github.com/talos-manager/talos-manager/internal/operation/teardown"
 	"github.com/talos-manager/talos-manager/internal/remote/notify"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -80,6 +81,9 @@ func New(o Options) (*Core, error) {
 	c.Files = gitops.New(c.Manager, c.Pools, c.Cloud, controlplanes.New(r, c.Cloud, c.ClusterOps))
 	c.Orphans = &cloudproject.Orphans{Store: r.Store, Drivers: o.Drivers, Clusters: c.Manager, Log: r.Log, Now: r.Now}
 	c.Adopter = adopt.New(r, c.Manager)
+	recovery.Register(r, recovery.Parts{
+		Clusters: c.ClusterOps, Orders: c.Cloud, Pools: c.Pools, Assignments: c.Manager, Adopter: c.Adopter, Orphans: c.Orphans,
+	})
 	c.Reconciler = &reconcile.Reconciler{
 		Store: r.Store, Drivers: o.Drivers, Operations: r, Cloud: c.Cloud, Pools: c.Pools, Firewalls: c.Firewalls,
 		Log: r.Log, Now: r.Now,

@@ -218,7 +218,8 @@ func (s *Site) snapshotChoices(ctx context.Context, c fleet.Cluster) ([]page.Cho
 	all := []page.Choice{{Name: "Current control plane data", Meaning: "The latest surviving data"}}
 	for _, snapshot := range stored {
 		all = append(all, page.Choice{
-			Value: snapshot.ID, Name: "Snapshot from " + page.FormatDateTime(snapshot.MadeAt) + " UTC", Meaning: fmt.Sprintf("From %s, revision %d", snapshot.Source, snapshot.Revision),
+			Value: snapshot.ID, Name: "Snapshot from " + page.FormatDateTime(cmp.Or(snapshot.TakenAt, snapshot.MadeAt)) + " UTC",
+			Meaning: fmt.Sprintf("From %s, revision %d", snapshot.Source, snapshot.Revision),
 		})
 	}
 	return all, err

@@ -198,7 +198,7 @@ func keyFields(f restoreForm) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		if f.EarlierKey {
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 12, "The latest backup was encrypted with a previous key. ")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 12, "This backup was encrypted with a previous key. ")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}

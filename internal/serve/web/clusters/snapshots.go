@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"strconv"
+	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
@@ -37,7 +38,7 @@ func (s *Site) importSnapshot(r *http.Request, cluster string) (kept fleet.EtcdS
 	if file == nil {
 		return kept, fleet.Errorf(fleet.Invalid, "no snapshot was provided").WithHint("choose a file created by talosctl etcd snapshot")
 	}
-	return s.ClusterOps.ImportSnapshot(r.Context(), access.Actor(r.Context()), cluster, file.FileName(), file)
+	return s.ClusterOps.ImportSnapshot(r.Context(), access.Actor(r.Context()), cluster, file.FileName(), time.Time{}, file)
 }
 
 // DownloadSnapshot sends a stored etcd snapshot.

@@ -116,6 +116,9 @@ func actionOfRemedy(remedy fleet.Remedy) (Action, bool) {
 	if v, ok := verb.ByCommand(command); ok && !v.HandWritten {
 		options := v.ParseArgs(remedy.Args)
 		a.Href = ActionURL(v, remedy.Target, options)
+		if slices.Contains(remedy.Args, "--identity") { // the key comes first
+			a.Title, a.Href = "Restore a backup", RestoreBackupURL(remedy.Target, options)
+		}
 		if v.IsPower() && options.Get("state") != "on" {
 			a.Title, a.Immediate = v.Heading(remedy.Target), false
 		}
@@ -255,4 +258,9 @@ func OperationRemedies(op fleet.Operation) []fleet.Remedy {
 		remedies = parseLegacyRemedies(op.Hint)
 	}
 	return slices.DeleteFunc(slices.Clone(remedies), func(remedy fleet.Remedy) bool { return remedy.Action == "operation retry" && remedy.Target == op.ID })
+}
+
+// RestoreBackupURL returns the page that decrypts a backup. It passes the options of verb.Recover on to that action.
+func RestoreBackupURL(clusterRef string, options url.Values) string {
+	return WithQuery("/clusters/"+url.PathEscape(clusterRef)+"/restore-backup", options)
 }

@@ -35,7 +35,7 @@ func cloudRemedyPage(remedy fleet.Remedy) Option {
 		return Option{WithQuery(CreateServersPath, query), "Create Cloud servers…"}
 	case "server orders":
 		return Option{OrdersPath, "View orders"}
-	case "account leftovers":
+	case "account leftovers", "orphan delete":
 		return Option{LeftoversURL, "View orphaned resources"}
 	case "cluster workers":
 		if remedy.Target != "" {

@@ -15,27 +15,42 @@ import (
 
 // LoadDeleteLeftoverPage loads the page that deletes a server that belongs to nobody.
 func (s *Site) LoadDeleteLeftoverPage(r *http.Request) (page.View, error) {
-	all, err := s.Orphans.List(r.Context(), client.LeftoverFilter{Account: r.PathValue("ref")})
+	l, err := s.findLeftover(r, client.Leftover.IsServer)
 	if err != nil {
 		return page.View{}, err
 	}
-	i := slices.IndexFunc(all.Items, func(l client.Leftover) bool { return l.IsServer() && l.ID == r.PathValue("id") })
-	if i < 0 {
-		return page.View{}, page.RedirectError{To: page.LeftoversURL, Message: "That server is no longer orphaned."}
-	}
+	form := deletionForm(l, leftoverURL(l, "destroy"))
+	return deletionView(form, deleteLeftoverPage(form, l), page.Command{
+		CLI: "orphan delete " + l.Account.Name + " " + l.Name, API: "POST /api/v1" + form.Post + ` {"name": "` + l.Name + `"}`,
+	}), nil
+}
 
-	l := all.Items[i]
-	form := page.ActionForm{
-		Name: "leftover", Title: "Delete " + l.Name + " at Hetzner", Summary: describeLeftover(l), Post: leftoverURL(l, "destroy"), Back: page.LeftoversURL,
+// findLeftover returns the resource with the ID in r's path, among those that match.
+func (s *Site) findLeftover(r *http.Request, matches func(client.Leftover) bool) (client.Leftover, error) {
+	all, err := s.Orphans.List(r.Context(), client.LeftoverFilter{Account: r.PathValue("ref")})
+	if err != nil {
+		return client.Leftover{}, err
+	}
+	i := slices.IndexFunc(all.Items, func(l client.Leftover) bool { return matches(l) && l.ID == r.PathValue("id") })
+	if i < 0 {
+		return client.Leftover{}, page.RedirectError{To: page.LeftoversURL, Message: "That resource is no longer orphaned."}
+	}
+	return all.Items[i], nil
+}
+
+func deletionForm(l client.Leftover, address string) page.ActionForm {
+	return page.ActionForm{
+		Name: "leftover", Title: "Delete " + l.Name + " at Hetzner", Summary: describeLeftover(l), Post: address, Back: page.LeftoversURL,
 		Button: "Delete " + l.Name, LosesData: true, Small: true,
 	}
+}
+
+func deletionView(form page.ActionForm, body templ.Component, command page.Command) page.View {
+	command.Label = "Delete it"
 	return page.View{
 		Title: form.Title, Section: "/settings", Crumbs: []page.Crumb{{Name: "Providers", Href: "/accounts"}}, Address: form.Post,
-		Body: func([]fleet.LogLine) templ.Component { return deleteLeftoverPage(form, l) },
-		Commands: []page.Command{{
-			Label: "Delete it", CLI: "orphan delete " + l.Account.Name + " " + l.Name, API: "POST /api/v1" + form.Post + ` {"name": "` + l.Name + `"}`,
-		}},
-	}, nil
+		Body: func([]fleet.LogLine) templ.Component { return body }, Commands: []page.Command{command},
+	}
 }
 
 // DeleteLeftover starts the destruction of a server whose name was typed. Package manage compares it with Hetzner's.

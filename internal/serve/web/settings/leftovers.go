@@ -41,6 +41,9 @@ func describeLeftover(l client.Leftover) string {
 	case client.IdleServer:
 		return "The manager created this server, and it is not in a cluster."
 	}
+	if l.Deletable && !l.MayBeInUse {
+		return "A cluster of this manager left it."
+	}
 	return fleet.AsSentence(l.Next)
 }
 

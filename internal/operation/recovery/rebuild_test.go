@@ -1,0 +1,133 @@
+package recovery_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
+	"github.com/talos-manager/talos-manager/internal/manage/managetest"
+	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
+	"github.com/talos-manager/talos-manager/internal/simulator/hetzner"
+	"github.com/talos-manager/talos-manager/internal/simulator/world"
+)
+
+func TestAllNodesAreReplacedOnceDespiteCrashes(t *testing.T) {
+	file := strings.Replace(balancedFile, "count: 1", "count: 3", 1) + "firewall: {on: true}\n" + addons + pool
+	inCluster(t, file, func(t *testing.T, l *lab) {
+		options, before := l.backUp(), l.ClusterRecord(t)
+		l.deleteAtHetzner(plane, "prod-control-plane-2", "prod-control-plane-3", worker)
+
+		op := l.StartAs(t, operationtest.CrashActor, verb.Recover, "prod", string(l.encode(options)))
+		l.wait(op.ID, fleet.Succeeded)
+		l.wantLedger("control-plane-1-", "control-plane-2-", "control-plane-3-",
+			"control-plane-4", "control-plane-5", "control-plane-6", "web-1-", "web-2")
+		l.wantNodes("prod-control-plane-4", "prod-control-plane-5", "prod-control-plane-6", "prod-web-2")
+		l.wantConfigMaps("before")
+		if after := l.ClusterRecord(t); after.ID != before.ID || after.Endpoint != before.Endpoint || after.Cloud != before.Cloud {
+			t.Errorf("the record has changed from %+v to %+v", before.Cloud, after.Cloud)
+		}
+	})
+}
+
+func TestAPlanNeedsABackupAndConsent(t *testing.T) {
+	inCluster(t, balancedFile, func(t *testing.T, l *lab) {
+		options := l.backUp()
+		l.Machine(t, plane).CutPower()
+		l.pass(time.Minute)
+		l.wantRefusal(fleet.CodeNoControlPlane, verb.RecoverOptions{Confirmation: options.Confirmation, MaxMonthly: "500"})
+		options.MaxMonthly = "1"
+		l.wantRefusal("", options)
+		options.MaxMonthly = ""
+		l.wantRefusal(fleet.CodeNoControlPlane, options)
+
+		preview := managetest.OK(l.Ops.Preview(t.Context(), verb.Recover.Kind, "prod", l.encode(options)))(t)
+		rows := lists.Map(preview.Resources.Rows, func(r client.ResourceChange) string { return r.Action + " " + r.Name })
+		if want := []string{"detach " + plane, "create prod-control-plane-2"}; !slices.Equal(rows, want) {
+			t.Errorf("the plan has %q, want %q", rows, want)
+		}
+		op, err := l.Ops.StartPreviewed(t.Context(), "test", verb.Recover.Kind, "prod", l.encode(options), nil, preview.Losses...)
+		managetest.Must(t, err)
+		l.wait(op.ID, fleet.Succeeded)
+		l.wantLedger("control-plane-1", "control-plane-2")
+		if targets := l.Sim.Cloud.LoadBalancers(token)[0].Targets; len(targets) != 1 || targets[0].Server.ID == l.Machine(t, plane).Number {
+			t.Errorf("the load balancer has the targets %+v", targets)
+		}
+	})
+}
+
+func TestAControlPlaneThatMayRunIsNeverReplaced(t *testing.T) {
+	inCluster(t, balancedFile, func(t *testing.T, l *lab) {
+		options, m := l.backUp(), l.Machine(t, plane)
+		options.Lost = plane // the provider's word outranks it
+		m.SetFaults(func(f *world.Faults) { f.TalosBootHangs = true })
+		m.Reset()
+		l.pass(5 * time.Minute)
+		l.wantRefusal(fleet.CodeTalosUnreachable, options)
+
+		m.CutPower()
+		l.Sim.Cloud.Inject(hetzner.Fault{Method: "GET", Path: "/servers/*", Status: 503, Times: -1})
+		if _, err := l.Ops.Start(t.Context(), "test", verb.Recover.Kind, "prod", l.encode(options)); fleet.KindOf(err) != fleet.Unavailable {
+			t.Errorf("while Hetzner does not answer: %v", err)
+		}
+	})
+}
+
+func TestAnEndpointThatServesPreventsARebuild(t *testing.T) {
+	inCluster(t, balancedFile, func(t *testing.T, l *lab) {
+		options := l.backUp()
+		managetest.OK(l.Manager.Assign(t.Context(), "test", plane, client.AssignmentChange{Cluster: new(""), Force: true}))(t)
+		l.wantRefusal(fleet.CodeIsNode, options)
+	})
+}
+
+func TestLostServersAreDeletedOnlyAfterSuccess(t *testing.T) {
+	inCluster(t, balancedFile, func(t *testing.T, l *lab) {
+		options := l.backUp()
+		options.DeleteLost = true
+		l.Machine(t, plane).CutPower()
+		l.Sim.Cloud.SetStock("cpx22", hetzner.SecretlySoldOut)
+		l.wait(l.start(options), fleet.Failed)
+		l.wantLedger("control-plane-1")
+
+		options.Type = "cpx32"
+		l.wait(l.start(options), fleet.Succeeded)
+		l.Sim.Cloud.SetStock("cpx22", hetzner.InStock)
+		l.pass(30 * time.Minute)
+		l.settle()
+		l.wantLedger("control-plane-1-", "control-plane-2")
+		l.wantConfigMaps("before")
+	})
+}
+
+func TestWorkersFollowAnEndpointThatWasAServer(t *testing.T) {
+	inCluster(t, smallFile+pool, func(t *testing.T, l *lab) {
+		options := l.backUp()
+		l.deleteAtHetzner(plane)
+		l.wait(l.start(options), fleet.Succeeded)
+
+		l.wantLedger("control-plane-1-", "control-plane-2", "web-1")
+		l.wantNodes("prod-control-plane-2", worker)
+		if got, want := l.ClusterRecord(t).Endpoint, fleet.EndpointAt(l.Server(t, "prod-control-plane-2").IPv4); got != want {
+			t.Errorf("the endpoint is %s, want %s", got, want)
+		}
+		if diff := l.ConfigDiff(t); diff != "" || !l.KubeNode(t, worker).Ready {
+			t.Errorf("the worker is not Ready, or has config drift:\n%s", diff)
+		}
+	})
+}
+
+func TestASilentWorkerIsNamedAndKept(t *testing.T) {
+	inCluster(t, balancedFile+addons+pool, func(t *testing.T, l *lab) {
+		options := l.backUp()
+		l.Machine(t, worker).CutPower()
+		l.deleteAtHetzner(plane)
+		l.WantLog(t, l.wait(l.start(options), fleet.Succeeded), "already down, and still are: "+worker)
+		l.wantLedger("control-plane-1-", "control-plane-2", "web-1")
+		l.wantNodes("prod-control-plane-2", worker)
+	})
+}
