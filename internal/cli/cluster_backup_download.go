@@ -23,6 +23,7 @@ import (
 type backupDownload struct {
 	*program
 	backupInput
+	identity    []byte
 	dir         string
 	from        fleet.BackupPlan // only its destination and credentials
 	secretStdin bool
@@ -47,7 +48,10 @@ control plane machine configs. To restore etcd from it: talos-manager cluster re
 		}
 		return d.extract(b, func() (io.ReadCloser, error) { return downloadBackup(ctx, c, args[0], b) })
 	})
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
+		if d.identity, err = p.readIdentityFile(d.key); err != nil {
+			return err
+		}
 		if d.from.Destination == "" {
 			return throughManager(cmd, args)
 		}
@@ -102,10 +106,6 @@ func (d *backupDownload) fromDestination(ctx context.Context, cluster string) (e
 
 // extract leaves no directory behind if it fails.
 func (d *backupDownload) extract(b client.Backup, open func() (io.ReadCloser, error)) error {
-	identity, err := d.readIdentityFile(d.key)
-	if err != nil {
-		return err
-	}
 	into := cmp.Or(d.dir, strings.TrimSuffix(b.Name, ".tar.age"))
 	if err := os.Mkdir(into, 0o700); err != nil {
 		return fleet.Errorf(fleet.Conflict, "%w", err).WithHint("specify a new directory with -d")
@@ -113,7 +113,7 @@ func (d *backupDownload) extract(b client.Backup, open func() (io.ReadCloser, er
 	file, err := open()
 	if err == nil {
 		defer func() { _ = file.Close() }()
-		_, _, err = extractBackup(file, identity, into)
+		_, _, err = extractBackup(file, d.identity, into)
 	}
 	if err != nil {
 		return errors.Join(clierr.WithFileName(b.Name, err), os.RemoveAll(into))

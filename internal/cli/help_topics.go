@@ -31,7 +31,7 @@ var helpGroups = map[string][]helpGroup{
 		{"Access:", "kubeconfig talosconfig access rotate-ca replace-secrets"},
 		{"Configure:", "update apply control-planes endpoint encrypt"},
 		{"Maintain:", "upgrade upgrade-k8s lint reboot policy"},
-		{"Back up and restore:", "backup recover"},
+		{"Back up and restore:", "backup recover take-ownership"},
 		{"Create and delete:", "create adopt bootstrap destroy delete"},
 	},
 	"server": {

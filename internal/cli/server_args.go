@@ -30,6 +30,9 @@ const serverUseKey = "names servers"
 
 // serverUseOf returns the serverUse of an operation's option; "" if it names no server.
 func serverUseOf(o verb.Option) serverUse {
+	if o.NamesServers {
+		return anyServer
+	}
 	switch o.Source {
 	case verb.FreeServers:
 		return anyServer

@@ -31,6 +31,7 @@ type Option struct {
 	Upload            bool   // commands upload a file and pass its id
 	NoForm            bool   // not in forms
 	FreeServer        bool   // required; names a free server
+	NamesServers      bool   // free text that names any servers
 	AdministratorOnly bool   // it runs foreign code, publishes a patch or deletes data, also in a routine operation
 
 	// Pages show the options that have a Label.
@@ -92,7 +93,8 @@ func (v Verb) OptionList() []Option {
 		arg, audience, source := f.Tag.Get("arg"), f.Tag.Get("for"), Source(f.Tag.Get("of"))
 		all = append(all, Option{
 			Field: f, Default: f.Tag.Get("default"), Short: f.Tag.Get("short"), ProviderOnly: audience == "rented", Positional: arg == "last", FromFile: arg == "file",
-			Upload: arg == "upload", NoForm: arg == "file" || audience == "commands", FreeServer: source == FreeServers,
+			NamesServers: arg == "servers",
+			Upload:       arg == "upload", NoForm: arg == "file" || audience == "commands", FreeServer: source == FreeServers,
 			AdministratorOnly: f.Tag.Get("needs") == "administrator",
 			Hint:              f.Tag.Get("hint"), Main: f.Tag.Get("page") == "main", Source: source, Loses: f.Tag.Get("loses"), Summary: f.Tag.Get("summary"),
 		})

@@ -48,7 +48,7 @@ type RecoverOptions struct {
 	RollBack bool   `json:"rollBack,omitempty" doc:"restore even if etcd is healthy, discarding its current data. Use it after reinstalling all servers, or to recover deleted data" label:"Roll back healthy etcd" hint:"To recover deleted data, or after reinstalling all servers." loses:"All current etcd data."`
 
 	// The rest applies if all control planes are lost.
-	With       string `json:"with,omitempty" doc:"comma-separated servers to install as control planes, instead of ordering any" label:"New control planes" hint:"Unassigned servers, comma-separated. Leave it empty to order Cloud servers."`
+	With       string `json:"with,omitempty" arg:"servers" doc:"comma-separated servers to install as control planes, instead of ordering any" label:"New control planes" hint:"Unassigned servers, comma-separated. Leave it empty to order Cloud servers."`
 	Type       string `json:"type,omitempty" doc:"type of the ordered control planes; default: the cluster's" label:"Server type"`
 	Location   string `json:"location,omitempty" doc:"their comma-separated locations; default: the cluster's" label:"Locations"`
 	Endpoint   string `json:"endpoint,omitempty" doc:"new endpoint; default: a new control plane, if the old one is gone" label:"New endpoint"`

@@ -91,7 +91,7 @@ func (ad *Adopter) AdoptNodes(ctx context.Context, actor, ref string, options Op
 			n.Server, n.Err = ad.Adopt(ctx, actor, n.Server.ID)
 		}
 	}
-	return out, ctx.Err()
+	return out, ad.abandonRebuild(ctx, cluster)
 }
 
 // adoptEndpoint gives a cluster from files without an endpoint the one that its control planes use.

@@ -87,7 +87,7 @@ func (rc *recoverer) correctVolumesOf(
 			}
 		}
 		if v.ServerID != "" && !slices.ContainsFunc(slices.Concat(before, after), isOfHolder) {
-			t.run.Log(ctx, "detaching %s from %s, which did not have it at the time of the backup", v.Title(), holder)
+			t.run.Log(ctx, "detaching %s from %s, where Kubernetes does not expect it", v.Title(), holder)
 			if err := p.Driver.DetachVolume(ctx, v); err != nil {
 				return nil, err
 			}

@@ -63,7 +63,8 @@ func (p *plan) describe(now time.Time) client.ResourcePlan {
 
 	if len(p.silent) > 0 {
 		out.Warnings = append(out.Warnings, "These workers do not answer: "+fleet.JoinTruncated(p.silent, maxNames)+
-			". They stay in the cluster, and are not wiped or replaced. To replace one, power it off and add it to --lost.")
+			". They stay in the cluster, and are not wiped or replaced. One that has rebooted answers only once a control plane is back. "+
+			"If one is lost for good, power it off and add it to --lost.")
 	}
 	for _, refill := range lists.Filter(p.Pools, func(r poolRefill) bool { return r.Order == 0 }) {
 		out.Notes = append(out.Notes, "Node pool "+refill.Name+" resumes with its surviving servers.")

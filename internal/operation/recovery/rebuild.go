@@ -179,6 +179,13 @@ func (rc *recoverer) markDown(ctx context.Context, t task) error {
 
 // addControlPlanes returns nil once one new control plane can start etcd. The others join when they are installed.
 func (rc *recoverer) addControlPlanes(ctx context.Context, t task) error {
+	switch isRebuilding, err := rc.Store.IsRebuilding(ctx, t.Cluster); {
+	case err != nil:
+		return err
+	case !isRebuilding:
+		return fleet.Errorf(fleet.Refused, "nothing was restored: an old control plane of %s was adopted again", t.Cluster.Name).
+			WithHint("see whether the cluster recovers: %s", fleet.Command("cluster health", t.Cluster.Name))
+	}
 	if len(t.Rebuild.Named) > 0 {
 		if _, err := rc.Assignments.AssignServers(ctx, t.Actor, assignRequest(t.Cluster, t.Rebuild.Named, false)); err != nil {
 			return err
@@ -283,6 +290,10 @@ func (rc *recoverer) deleteLost(ctx context.Context, t task) error {
 		switch isUnused := own.Gone || own.Listed.Power == fleet.PowerOff && !s.Assignment.Assigned(); {
 		case err != nil:
 			return err
+		case own.Listed.Power == fleet.PowerOn && s.IsLost():
+			t.run.Warn(ctx, "%s is running again, with the old etcd data. %s", s.Name, fleet.Capitalize(operation.SwitchOffHint(s).Text))
+			t.run.SetOutcome("Recovered, a lost server is running")
+			continue
 		case !own.Ours:
 			t.run.Warn(ctx, "%s keeps its disks, and must never boot from them. Reinstall it, or cancel it at its provider", s.Name)
 			continue

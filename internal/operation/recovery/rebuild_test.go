@@ -11,6 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/manage/managetest"
+	"github.com/talos-manager/talos-manager/internal/operation/adopt"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/simulator/hetzner"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
@@ -108,6 +109,10 @@ func TestWorkersFollowAnEndpointThatWasAServer(t *testing.T) {
 	inCluster(t, smallFile+pool, func(t *testing.T, l *lab) {
 		options := l.backUp()
 		l.deleteAtHetzner(plane)
+		plan := managetest.OK(l.Ops.Preview(t.Context(), verb.Recover.Kind, "prod", l.encode(options)))(t).Resources
+		if slices.ContainsFunc(plan.Warnings, func(text string) bool { return strings.Contains(text, worker) }) {
+			t.Errorf("the healthy worker is named: %q", plan.Warnings)
+		}
 		l.wait(l.start(options), fleet.Succeeded)
 
 		l.wantLedger("control-plane-1-", "control-plane-2", "web-1")
@@ -129,5 +134,43 @@ func TestASilentWorkerIsNamedAndKept(t *testing.T) {
 		l.WantLog(t, l.wait(l.start(options), fleet.Succeeded), "already down, and still are: "+worker)
 		l.wantLedger("control-plane-1-", "control-plane-2", "web-1")
 		l.wantNodes("prod-control-plane-2", worker)
+	})
+}
+
+func TestAControlPlaneThatReturnsBeforeTheRestoreKeepsItsData(t *testing.T) {
+	inCluster(t, balancedFile+pool, func(t *testing.T, l *lab) {
+		options := l.backUp()
+		l.Machine(t, plane).CutPower()
+		l.Sim.Cloud.SetStock("cpx22", hetzner.SecretlySoldOut)
+		id := l.wait(l.start(options), fleet.Failed).ID
+		l.Machine(t, plane).PowerOn()
+		l.Sim.Cloud.SetStock("cpx22", hetzner.InStock)
+		l.pass(5 * time.Minute)
+		l.wantRefusal(fleet.CodeIsNode, options)
+
+		managetest.OK(l.Adopter.AdoptNodes(t.Context(), "test", "prod", adopt.Options{}))(t)
+		l.settle()
+		l.Retry(t, id)
+		l.wait(id, fleet.Failed)
+		l.wantLedger("control-plane-1", "web-1")
+		l.wantConfigMaps("after", "before")
+	})
+}
+
+func TestARepeatedCommandMovesWorkersToTheNewEndpoint(t *testing.T) {
+	inCluster(t, smallFile+pool, func(t *testing.T, l *lab) {
+		options, old := l.backUp(), l.Machine(t, plane)
+		old.CutPower()
+		id := l.start(options)
+		l.WaitUntil(t, id, time.Hour, func(op fleet.Operation) bool { return op.Step == "add control planes" })
+		old.PowerOn()
+		l.wait(id, fleet.Failed)
+
+		old.CutPower()
+		l.WantLog(t, l.wait(l.start(options), fleet.Succeeded), "the endpoint is now")
+		l.wantLedger("control-plane-1", "control-plane-2", "web-1")
+		if diff := l.ConfigDiff(t); diff != "" {
+			t.Errorf("the worker has config drift:\n%s", diff)
+		}
 	})
 }

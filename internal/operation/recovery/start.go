@@ -17,6 +17,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 	"github.com/talos-manager/talos-manager/internal/operation/probe"
 	"github.com/talos-manager/talos-manager/internal/remote/kube"
+	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -78,7 +79,7 @@ func (rc *recoverer) precheck(ctx context.Context, req request) error {
 func (rc *recoverer) checkSurvivors(ctx context.Context, req request) error {
 	if err := rc.etcd.Precheck(ctx, req); err != nil {
 		last, lookupErr := rc.latestRecovery(ctx, req.Cluster.ID)
-		isUnfinished := last.State == fleet.Failed && operation.HasReachedStep(last, cluster.WaitForAPIStep)
+		isUnfinished := last.State.IsFinal() && last.State != fleet.Succeeded && operation.HasReachedStep(last, cluster.WaitForAPIStep)
 		if lookupErr != nil || !isUnfinished || fleet.KindOf(err) != fleet.Refused {
 			return err
 		}
@@ -232,7 +233,7 @@ func (rc *recoverer) findBroken(ctx context.Context, req request) (nodes, addons
 			return
 		}
 		_, err := rc.runner.BootID(ctx, s)
-		isDown[i] = err != nil || s.State == fleet.Unhealthy
+		isDown[i] = err != nil && !talos.LacksCertificate(err) || err == nil && s.State == fleet.Unhealthy
 	})
 	for i, s := range servers {
 		if isDown[i] {

@@ -12,6 +12,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/teardown"
+	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -106,9 +107,11 @@ func (rc *recoverer) findSuspects(ctx context.Context, c fleet.Cluster, snapshot
 }
 
 func (rc *recoverer) observe(ctx context.Context, c fleet.Cluster, s *suspect) (err error) {
-	if s.role == fleet.Worker && s.IsNode() && rc.runner.RunsAsNode(ctx, s.Server) { // this saves the provider's rate limit
-		s.login = fleet.ProbeYes
-		return nil
+	if s.role == fleet.Worker && s.IsNode() { // this saves the provider's rate limit
+		if _, err := rc.runner.BootID(ctx, s.Server); err == nil || talos.LacksCertificate(err) {
+			s.login = fleet.ProbeYes
+			return nil
+		}
 	}
 	s.power, err = operation.PowerOf(ctx, rc.runner, s.Server)
 	if fleet.KindOf(err) == fleet.NotFound { // a cancelled dedicated server may run for some more days

@@ -16,8 +16,10 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// refilledKey holds the node pools that have been told to order.
-const refilledKey workflow.Key[[]string] = "refilled"
+const (
+	refilledKey workflow.Key[[]string] = "refilled" // the node pools that have been told to order
+	movedKey    workflow.Key[bool]     = "endpoint moved"
+)
 
 // reconnectSurvivors gives all nodes the endpoint, and adopts the workers that the records lack. It never wipes one.
 func (rc *recoverer) reconnectSurvivors(ctx context.Context, t task) error {
@@ -26,18 +28,8 @@ func (rc *recoverer) reconnectSurvivors(ctx context.Context, t task) error {
 	if err != nil {
 		return err
 	}
-	if t.Rebuild.Endpoint != "" {
-		all := slices.Concat(nodes, unadopted)
-		errs := make([]error, len(all))
-		operation.ForEachParallel(len(all), func(i int) { _, errs[i] = rc.Clusters.ApplyEndpoint(ctx, &c, all[i]) })
-		for i, err := range errs {
-			if err != nil {
-				t.run.Warn(ctx, "%s still has the old endpoint (%s). When it is back: %s",
-					all[i].Name, talos.ErrorText(err), fleet.Command("cluster endpoint", c.Name, c.Endpoint))
-			}
-		}
-		t.run.Warn(ctx, "the endpoint is now %s. To update your kubeconfig: %s",
-			c.Endpoint, fleet.Command("cluster kubeconfig", c.Name, "--merge", "--force"))
+	if err := rc.spreadEndpoint(ctx, t, slices.Concat(nodes, unadopted)); err != nil {
+		return err
 	}
 	if len(unadopted) == 0 {
 		return ctx.Err()
@@ -55,6 +47,32 @@ func (rc *recoverer) reconnectSurvivors(ctx context.Context, t task) error {
 		t.run.SetOutcome("Recovered, not all workers adopted")
 	}
 	return err
+}
+
+// spreadEndpoint does not go by the plan, because an earlier recovery may have moved the endpoint.
+func (rc *recoverer) spreadEndpoint(ctx context.Context, t task, nodes []fleet.Server) error {
+	c, changed, errs := t.Cluster, make([]bool, len(nodes)), make([]error, len(nodes))
+	operation.ForEachParallel(len(nodes), func(i int) { changed[i], errs[i] = rc.Clusters.ApplyEndpoint(ctx, &c, nodes[i]) })
+	if t.Rebuild.Endpoint != "" || slices.Contains(changed, true) {
+		if err := movedKey.Set(ctx, t.run, true); err != nil {
+			return err
+		}
+	}
+	if i := slices.IndexFunc(errs, talos.LacksCertificate); i >= 0 && rc.isWithin(t, silenceTimeout) {
+		return rc.Wait(nodes[i].Name+" to get a certificate from the new control plane", pollInterval)
+	}
+	if hasMoved, err := movedKey.Get(t.run); err != nil || !hasMoved {
+		return err
+	}
+	for i, err := range errs {
+		if err != nil {
+			t.run.Warn(ctx, "%s still has the old endpoint (%s). When it is back: %s",
+				nodes[i].Name, talos.ErrorText(err), fleet.Command("cluster endpoint", c.Name, c.Endpoint))
+		}
+	}
+	t.run.Warn(ctx, "the endpoint is now %s. To update your kubeconfig: %s",
+		c.Endpoint, fleet.Command("cluster kubeconfig", c.Name, "--merge", "--force"))
+	return nil
 }
 
 // findSurvivors returns the cluster's nodes, and the servers that may be its workers according to files or their names.

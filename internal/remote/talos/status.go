@@ -248,6 +248,12 @@ func IsUnknownCA(err error) bool {
 	return err != nil && (strings.Contains(err.Error(), "certificate signed by unknown authority") || strings.Contains(err.Error(), "tls: unknown certificate authority"))
 }
 
+// LacksCertificate reports whether a call failed because the node runs, but has no certificate for its API. A worker gets
+// it from a control plane.
+func LacksCertificate(err error) bool {
+	return err != nil && strings.Contains(err.Error(), "remote error: tls: internal error")
+}
+
 // Bootstrap starts the etcd of a new cluster on this node. Call it exactly once in a cluster's life: Talos also accepts it on a
 // second control plane that has not joined yet, which splits etcd. The error is fleet.Conflict if etcd already has data.
 func (n *Node) Bootstrap(ctx context.Context) error {
