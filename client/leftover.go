@@ -37,9 +37,10 @@ func (l Leftover) IsServer() bool {
 
 // Leftovers lists what costs money and belongs to nobody.
 type Leftovers struct {
-	Items    []Leftover `json:"items"`
-	Sums     []string   `json:"sums,omitempty" doc:"total monthly cost per currency: 5.72 EUR net (6.81 gross)"`
-	Problems []string   `json:"problems,omitempty" doc:"why accounts could not be read; their items are missing"`
+	Items       []Leftover `json:"items"`
+	Sums        []string   `json:"sums,omitempty" doc:"total monthly cost per currency: 5.72 EUR net (6.81 gross)"`
+	Problems    []string   `json:"problems,omitempty" doc:"why accounts could not be read; their items are missing"`
+	Unreachable []string   `json:"unreachable,omitempty" doc:"clusters that did not answer; what they no longer use is missing"`
 }
 
 // LeftoverFilter selects leftovers.

@@ -16,6 +16,10 @@ func TestDownUndoesUpAndUpWorksAgain(t *testing.T) {
 		`clusters: [{name: other, cluster: {}}]}' >.kube/config`, 0)
 	u.expect("talos-manager up prod --type cpx32 --location fsn1 --count 1 --firewall --yes", 0, "talos-manager down prod")
 	u.expect("talos-manager down prod --dry-run", 0, "prod-control-plane-1", "secrets, patches", "context admin@prod is removed")
+	u.expect("KUBECONFIG=new/dir/config talos-manager cluster kubeconfig prod --merge && test -f new/dir/config", 0)
+	u.expect("talos-manager machine-config show prod-control-plane-1 --show-secrets >cp.yaml && "+
+		"talos-manager cluster create old --secrets @cp.yaml && sed -i s/admin@prod$/admin@old/ .kube/config && "+
+		"talos-manager down old --yes && grep -q admin@old .kube/config && sed -i s/admin@old/admin@prod/ .kube/config", 0)
 	u.expect("talos-manager down prod </dev/null", 6, "add --yes")
 	u.expect("talos-manager down prdo --yes", 4)
 

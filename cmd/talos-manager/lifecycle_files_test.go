@@ -51,6 +51,7 @@ func runFilesScenario(t *testing.T) {
 	l.step("restore after a repair", c.restoreAfterControlPlaneRepair)
 	l.step("apply on a new manager", c.applyOnNewManager)
 	l.step("take ownership", c.takeOwnership)
+	l.step("open the Talos API", c.followTalosconfigWarning)
 	l.step("down", func() { c.down() })
 }
 

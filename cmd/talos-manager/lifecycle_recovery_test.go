@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/simulator/talosnode"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
@@ -189,4 +191,20 @@ func (c *clusterModel) downAndDeleteOrphans() {
 	c.wantExit(6, "orphan delete "+volume, append(command, "--delete-volumes")...)
 	c.allow(1, "volume "+volume, deleted)
 	c.cli("orphan", "delete", volume, "--yes")
+}
+
+// followTalosconfigWarning does what "Stop using Talos Manager" says for a cluster with a firewall.
+func (c *clusterModel) followTalosconfigWarning() {
+	user := netip.MustParseAddr("203.0.113.9")
+	admitsUser := func(n talosnode.State) bool { return c.sim.Reach(user, n.Machine, world.TCP, 50000) }
+	isWarned := func() bool {
+		return strings.Contains(c.cli("cluster", "talosconfig", c.name, "-f", "talosconfig", "--force"), "--talos-cidr")
+	}
+	if slices.ContainsFunc(c.nodes(), admitsUser) || !isWarned() {
+		c.t.Fatal("want a closed Talos API, and a warning")
+	}
+	c.change(c.allNodes("a rule for the user", admitsUser), "firewall", "enable", c.name, "--talos-cidr", "203.0.113.0/24", "--wait")
+	if isWarned() {
+		c.t.Error("the warning stays")
+	}
 }

@@ -69,7 +69,9 @@ func (p *program) showLeftovers(l client.Leftovers) error {
 			t.Row(item.Account.Name, kind, item.Name, item.Detail, strings.TrimSpace(item.Net+" "+item.Currency))
 		}
 	})
-	if len(l.Items)+len(l.Problems) == 0 {
+	if len(l.Unreachable) > 0 {
+		p.Notef("warning: the list may be incomplete, because %s did not answer", fleet.JoinAnd(l.Unreachable))
+	} else if len(l.Items)+len(l.Problems) == 0 {
 		p.Notef("no orphaned resources")
 	}
 	if len(l.Sums) > 0 {
@@ -107,6 +109,9 @@ func findLeftover(l client.Leftovers, ref string, onlyServers bool) (client.Left
 	switch {
 	case len(l.Problems) > 0:
 		return client.Leftover{}, leftoverProblems(l)
+	case len(found) == 0 && len(l.Unreachable) > 0 && !onlyServers:
+		return client.Leftover{}, fleet.Errorf(fleet.Unavailable, "cannot tell whether %q is orphaned: %s did not answer", ref, fleet.JoinAnd(l.Unreachable)).
+			WithHint("try again when it responds")
 	case len(found) == 0:
 		return client.Leftover{}, fleet.Errorf(fleet.NotFound, "no orphaned %s named %q", noun, ref).
 			WithHint("list them: %s", fleet.Command("account leftovers", ""))

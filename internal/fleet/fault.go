@@ -30,6 +30,7 @@ const (
 	FaultGroup       = "group"     // a node pool needs input
 	FaultProduct     = "product"   // Hetzner stops selling something that the cluster would order again
 	FaultDuplicate   = "duplicate" // another record stands for the same cluster
+	FaultRecovery    = "recovery"  // it has stopped before etcd was restored
 	FaultSpec        = "spec"      // the control planes differ from the cluster's spec
 	FaultClock       = "clock"     // a control plane's clock differs from the manager's
 	FaultAccess      = "access"    // a user's credentials, or the CAs that sign them

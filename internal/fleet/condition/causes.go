@@ -165,6 +165,8 @@ const settleTime = 90 * time.Second
 // isTentative reports whether a fault is too new to show, because work that is running or has just ended may explain it.
 func (d *diagnosis) isTentative(f fleet.Fault) bool {
 	switch {
+	case f.Check == fleet.FaultRecovery: // the installs that still run cannot end it
+		return false
 	case f.Check == fleet.FaultTaint && f.Urgent && !d.isBusy(f.ServerID): // no restart causes it
 		return false
 	case f.Detail.Code == fleet.NoQuorum && slices.ContainsFunc(d.down, d.isFailedControlPlane):

@@ -227,9 +227,7 @@ func (d *diagnosis) restoreEtcd(lost []downNode) Remedy {
 	}
 	others := lists.Filter(d.cluster.Health.Members, func(m fleet.EtcdMember) bool { return !slices.Contains(hostnames(lost), m.Name) })
 	if len(others) == 0 {
-		r.Label, r.Remedy = "Restore a backup", fleet.Command("cluster recover", d.cluster.Name, "--identity", "FILE")
-		r.Note = "Only if all control planes are permanently lost. Replaces them and the lost workers. You can review the plan first."
-		return r
+		return d.restoreBackup()
 	}
 	r.Remedy = fleet.Command("cluster recover", d.cluster.Name, "--lost="+strings.Join(serverRefs(lost), ","))
 	r.Note = fmt.Sprintf("Only if %s %s permanently lost. You can review the data loss first.", listNames(hostnames(lost)), fleet.Plural(len(lost), "is", "are"))
@@ -238,6 +236,11 @@ func (d *diagnosis) restoreEtcd(lost []downNode) Remedy {
 		r.Label += " from " + survivors[0].Name
 	}
 	return r
+}
+
+func (d *diagnosis) restoreBackup() Remedy {
+	const note = "Only if all control planes are permanently lost. Replaces them and the lost workers. You can review the plan first."
+	return newRemedy("Restore a backup", note, fleet.Command("cluster recover", d.cluster.Name, "--identity", "FILE"))
 }
 
 // unexplainedOutageCause describes an outage of a cluster whose control planes answer.

@@ -46,7 +46,7 @@ func (m *Orphans) List(ctx context.Context, f client.LeftoverFilter) (client.Lef
 	}
 
 	for _, a := range accounts {
-		items, err := m.leftoversOf(ctx, a)
+		items, err := m.leftoversOf(ctx, a, &out.Unreachable)
 		if err == nil {
 			err = m.markRunningNodes(ctx, a, items)
 		}
@@ -72,7 +72,8 @@ func (m *Orphans) List(ctx context.Context, f client.LeftoverFilter) (client.Lef
 	return out, nil
 }
 
-func (m *Orphans) leftoversOf(ctx context.Context, a fleet.Account) (items []client.Leftover, err error) {
+// leftoversOf adds the clusters that did not answer to unreachable.
+func (m *Orphans) leftoversOf(ctx context.Context, a fleet.Account, unreachable *[]string) (items []client.Leftover, err error) {
 	if a.Provider == fleet.HetznerRobot {
 		return m.formerDedicatedNodes(ctx, a)
 	}
@@ -92,10 +93,11 @@ func (m *Orphans) leftoversOf(ctx context.Context, a fleet.Account) (items []cli
 	if err != nil {
 		return nil, err
 	}
-	resources, err := p.orphanedResources(ctx, m.Clusters.Workloads())
+	resources, silent, err := p.orphanedResources(ctx, m.Clusters.Workloads())
 	if err != nil {
 		return nil, err
 	}
+	*unreachable = append(*unreachable, silent...)
 	former, err := p.formerNodes(ctx, catalog, c)
 	if err != nil {
 		return nil, err

@@ -16,12 +16,13 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// orphanedResources lists the project's resources, other than servers, that no cluster is known to use.
-func (p *Project) orphanedResources(ctx context.Context, w Workloads) (items []client.Leftover, err error) {
+// orphanedResources lists the project's resources, other than servers, that no cluster is known to use. silent
+// names the clusters that did not answer.
+func (p *Project) orphanedResources(ctx context.Context, w Workloads) (items []client.Leftover, silent []string, err error) {
 	ctx = rights.Unscoped(ctx) // other clusters may use a resource
 	resources, err := p.Driver.Resources(ctx)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	use, err := p.loadUseAndClaims(ctx, w, resources)
 	for _, r := range lists.Filter(resources, use.isOrphaned) {
@@ -34,7 +35,7 @@ func (p *Project) orphanedResources(ctx context.Context, w Workloads) (items []c
 		}
 		items = append(items, item)
 	}
-	return items, err
+	return items, use.claims.silent, err
 }
 
 func (p *Project) loadUseAndClaims(ctx context.Context, w Workloads, all []provider.Resource) (resourceUse, error) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -69,7 +70,20 @@ func (o *Operations) Fill(ctx context.Context, run *workflow.Run, p Planned, alt
 		names := lists.Map(running, func(o fleet.Order) string { return o.Name })
 		return o.Wait(fleet.JoinAnd(names)+" to be created and installed (operation "+orders.ID+")", orderPollInterval)
 	}
+	if i := slices.IndexFunc(p.among(all), isRetrying); i >= 0 {
+		order := p.among(all)[i]
+		return o.WaitAtMost("the next attempt for "+order.Name, orderPollInterval, retryTimeout).WithNote("The last one failed: "+order.Problem).
+			WithHint("see why: %s. Then continue: %s", fleet.Command("server orders", ""), operation.RetryCommand(run))
+	}
 	return checkJoined(run, p.among(all), alternative)
+}
+
+// retryTimeout is how long Fill waits out a provider's outage.
+const retryTimeout = 30 * time.Minute
+
+// isRetrying reports whether a stopped order continues by itself.
+func isRetrying(o fleet.Order) bool {
+	return o.State.IsUnfinished() && !o.RetryAt.IsZero() && !o.Cancelled && !IsUnfilled(o)
 }
 
 func hasOrder(all []fleet.Order, id string) bool {

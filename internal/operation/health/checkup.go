@@ -55,6 +55,10 @@ func Check(ctx context.Context, r *operation.Runner, cluster fleet.Cluster) (all
 	if err != nil {
 		return nil, report, err
 	}
+	unfinished, err := recoveryFaults(ctx, r, cluster)
+	if err != nil {
+		return nil, report, err
+	}
 	unapproved, checked, err := unapprovedCSRFaults(ctx, r, cluster, report)
 	if err != nil {
 		return nil, report, err
@@ -67,7 +71,7 @@ func Check(ctx context.Context, r *operation.Runner, cluster fleet.Cluster) (all
 	report.workloads = checkWorkloadNeeds(ctx, r, cluster, report)
 	all = slices.Concat(report.Faults(), report.Warnings(), report.addons.warnings, expiring,
 		certificateFaults(ctx, r, report), access, backups, groups, unapproved)
-	all = slices.Concat(all, ending, surplus, duplicates, clockFaults(ctx, r, cluster, report))
+	all = slices.Concat(all, ending, surplus, duplicates, unfinished, clockFaults(ctx, r, cluster, report))
 	for i := range all {
 		all[i].ClusterID = cluster.ID
 	}

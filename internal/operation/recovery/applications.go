@@ -1,7 +1,6 @@
 package recovery
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -140,20 +139,23 @@ func (rc *recoverer) reportApplications(ctx context.Context, t task) error {
 		if len(pods) > 0 && len(down) < len(nodes) && rc.isWithin(t, podsTimeout) {
 			return rc.Wait("pods to be ready: "+fleet.JoinTruncated(pods, 3), pollInterval)
 		}
-		if err := rc.reportUnclaimed(ctx, t); err != nil {
+		if err := rc.reportResources(ctx, t, k); err != nil {
 			return err
 		}
 		if pods, err = k.UnreadyPods(ctx); len(pods) > 0 {
 			t.run.Warn(ctx, "these pods are not ready: %s", fleet.JoinTruncated(pods, maxNames))
-			t.run.SetOutcome(cmp.Or(t.run.Operation().Outcome, "Recovered, "+fleet.FormatCount(len(pods), "pod")+" not ready"))
+			t.run.SetOutcome("Recovered, " + fleet.FormatCount(len(pods), "pod") + " not ready")
 		}
 		return err
 	})
 }
 
-func (rc *recoverer) reportUnclaimed(ctx context.Context, t task) error {
+func (rc *recoverer) reportResources(ctx context.Context, t task, k *kube.Cluster) error {
 	projects, _, err := rc.projectsOf(ctx, t.Cluster)
 	for _, p := range projects {
+		if err := reportNewBalancers(ctx, t, k, p); err != nil {
+			return err
+		}
 		found, err := p.Unclaimed(ctx, operation.Workloads{Runner: rc.runner}, t.Cluster.ID, t.Cluster.Cloud.Network.ID)
 		if err != nil {
 			return err
@@ -161,6 +163,22 @@ func (rc *recoverer) reportUnclaimed(ctx context.Context, t task) error {
 		for _, r := range found {
 			t.run.Warn(ctx, "%s (%s) is not in the backup, and still costs %s per month. To delete it: %s",
 				r.Title(), r.Detail, r.Monthly, fleet.Command("orphan delete", r.Name))
+		}
+	}
+	return err
+}
+
+// reportNewBalancers names the Services of the backup whose load balancers had been deleted, and were created again.
+func reportNewBalancers(ctx context.Context, t task, k *kube.Cluster, p *cloudproject.Project) error {
+	claimed, err := k.CloudResources(ctx)
+	if err != nil || len(claimed.Services) == 0 {
+		return err
+	}
+	resources, err := p.Driver.Resources(ctx)
+	for _, r := range resources {
+		if service, isClaimed := claimed.Services[r.Labels[provider.ServiceLabel]]; isClaimed && r.CreatedAt.After(t.run.Operation().CreatedAt) {
+			t.run.Warn(ctx, "Service %s has a new load balancer at %s, for %s per month. Update its DNS records", service.Name, r.Address, r.Monthly)
+			t.run.SetOutcome("Recovered, Service " + service.Name + " has a new address")
 		}
 	}
 	return err

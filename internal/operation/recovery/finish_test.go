@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/talos-manager/talos-manager/client"
@@ -86,5 +87,23 @@ func TestARetryNeverRestoresAgain(t *testing.T) {
 		l.Retry(t, id)
 		l.wait(id, fleet.Succeeded)
 		l.wantConfigMaps("before", "since")
+	})
+}
+
+func TestARollBackNamesAServiceWithANewAddress(t *testing.T) {
+	inCluster(t, balancedFile+addons+pool, func(t *testing.T, l *lab) {
+		services := l.Clientset(t).Core.Services("default")
+		managetest.OK(services.Create(t.Context(), &corev1.Service{
+			ObjectMeta: metav1.ObjectMeta{Name: "web", Annotations: map[string]string{"load-balancer.hetzner.cloud/location": "fsn1"}},
+			Spec:       corev1.ServiceSpec{Type: corev1.ServiceTypeLoadBalancer, Ports: []corev1.ServicePort{{Port: 80}}},
+		}, metav1.CreateOptions{}))(t)
+		l.pass(3 * time.Minute)
+		options := l.backUpForRollBack()
+		if op := l.wait(l.start(options), fleet.Succeeded); op.Outcome != "" {
+			t.Errorf("with its old load balancer: %s", op.Outcome)
+		}
+		managetest.Must(t, services.Delete(t.Context(), "web", metav1.DeleteOptions{}))
+		l.pass(3 * time.Minute)
+		l.WantLog(t, l.wait(l.start(options), fleet.Succeeded), "Service default/web has a new load balancer")
 	})
 }

@@ -91,7 +91,7 @@ func (l *lab) settle() {
 func (l *lab) runLoops() int {
 	ctx := l.t.Context()
 	r := l.Reconciler
-	for _, loop := range []func(context.Context) error{r.ReconcileNodes, r.KeepGroups, r.KeepBalancers} {
+	for _, loop := range []func(context.Context) error{r.ReconcileNodes, r.KeepGroups, r.KeepBalancers, l.Cloud.KeepOrders} {
 		_ = loop(ctx) // the next round retries
 	}
 	return len(managetest.OK(l.Store.Operations(ctx, store.OperationFilter{Active: true}))(l.t))

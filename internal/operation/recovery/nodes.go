@@ -30,8 +30,8 @@ func (rc *recoverer) withKubernetes(ctx context.Context, t task, do func(*kube.C
 	if fleet.KindOf(err) != fleet.Unavailable || isPause(err) {
 		return err
 	}
-	return rc.WaitAtMost("a response: "+talos.ErrorText(err), pollInterval, readyTimeout).
-		WithCause(fleet.Cause{Code: fleet.CodeAPIUnreachable}).WithHint("%s", t.checkAndRetry())
+	return rc.WaitAtMost("Kubernetes and Hetzner to respond", pollInterval, readyTimeout).
+		WithCause(fleet.Cause{Code: fleet.CodeAPIUnreachable}).WithHint("%s (last error: %s)", t.checkAndRetry(), talos.ErrorText(err))
 }
 
 func (t task) checkAndRetry() fleet.Advice {
@@ -124,7 +124,7 @@ func (rc *recoverer) purge(ctx context.Context, t task, k *kube.Cluster, n kube.
 	if err := k.PurgeNode(ctx, n.Name); err != nil {
 		return err
 	}
-	t.run.Log(ctx, "deleted node %s, whose server is gone", n.Name)
+	t.run.Log(ctx, "deleted node %s, whose server is lost", n.Name)
 	if len(claims) > 0 {
 		t.run.Warn(ctx, "these claims had their data on %s, and their pods stay Pending until you delete them: %s",
 			n.Name, fleet.JoinTruncated(claims, maxNames))

@@ -28,7 +28,8 @@ type rebuild struct {
 
 	Named         []string      `json:"named,omitempty"` // IDs of the servers that are installed as control planes
 	ControlPlanes cloud.Planned `json:"controlPlanes,omitzero"`
-	Workers       []fleet.Order `json:"workers,omitempty"` // outside node pools
+	Workers       []fleet.Order `json:"workers,omitempty"`  // outside node pools
+	Replaced      []string      `json:"replaced,omitempty"` // the names of their predecessors
 	Pools         []poolRefill  `json:"pools,omitempty"`
 }
 

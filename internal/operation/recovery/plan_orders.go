@@ -125,24 +125,49 @@ func (rc *recoverer) planWorkers(ctx context.Context, p *plan) error {
 	}
 
 	for _, s := range lists.Filter(p.gone, func(s suspect) bool { return s.role == fleet.Worker && !inPool[s.ID] }) {
-		offer := fleet.OrderSpec{Role: fleet.Worker, Type: s.Product, Locations: []string{placement.CloudLocation(s.Location)}}
 		if s.Provider != fleet.HetznerCloud {
 			p.warnings = append(p.warnings, "The worker "+s.Name+" gets no successor. Install one afterward.")
 			continue
 		}
-		switch offer.Agreed, err = rc.checkOffer(ctx, p, s.AccountID, offer, fleet.NodeSettings{}); {
-		case isRefusal(err):
-			p.warnings = append(p.warnings, "The worker "+s.Name+" gets no successor: "+err.Error()+".")
-			continue
-		case err != nil:
-			return err
-		}
-		p.Workers = append(p.Workers, fleet.Order{ID: fleet.NewID(), AccountID: s.AccountID, OrderSpec: offer})
-		if err := rc.addPurchase(ctx, p, cloud.NamePrefix(c.Name, fleet.Worker), offer); err != nil {
+		offer := fleet.OrderSpec{Role: fleet.Worker, Type: s.Product, Locations: []string{placement.CloudLocation(s.Location)}}
+		if err := rc.planWorker(ctx, p, s.Name, s.AccountID, offer); err != nil {
 			return err
 		}
 	}
-	return nil
+	return rc.planOwedWorkers(ctx, p)
+}
+
+func (rc *recoverer) planWorker(ctx context.Context, p *plan, lost, accountID string, offer fleet.OrderSpec) (err error) {
+	switch offer.Agreed, err = rc.checkOffer(ctx, p, accountID, offer, fleet.NodeSettings{}); {
+	case isRefusal(err):
+		p.warnings = append(p.warnings, "The worker "+lost+" gets no successor: "+err.Error()+".")
+		return nil
+	case err != nil:
+		return err
+	}
+	p.Workers, p.Replaced = append(p.Workers, fleet.Order{ID: fleet.NewID(), AccountID: accountID, OrderSpec: offer}), append(p.Replaced, lost)
+	return rc.addPurchase(ctx, p, cloud.NamePrefix(p.req.Cluster.Name, fleet.Worker), offer)
+}
+
+// planOwedWorkers replaces the workers that an earlier recovery has removed from the records before it stopped.
+func (rc *recoverer) planOwedWorkers(ctx context.Context, p *plan) error {
+	if isRebuilding, err := rc.Store.IsRebuilding(ctx, p.req.Cluster); err != nil || !isRebuilding {
+		return err
+	}
+	last, err := rc.latestRecovery(ctx, p.req.Cluster.ID)
+	if err != nil || last.ID == "" {
+		return err
+	}
+	w, _, err := workKey.Read(ctx, rc.Store, last.ID)
+	if err != nil || w.Rebuild == nil {
+		return err
+	}
+	for i, lost := range w.Rebuild.Replaced {
+		if order := w.Rebuild.Workers[i]; !slices.Contains(p.Replaced, lost) && err == nil {
+			err = rc.planWorker(ctx, p, lost, order.AccountID, order.OrderSpec)
+		}
+	}
+	return err
 }
 
 // isRefusal reports whether repeating the request would not help. Such a worker must not hold up the recovery.

@@ -1,6 +1,7 @@
 package recovery_test
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
+	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/manage/managetest"
 	"github.com/talos-manager/talos-manager/internal/operation/adopt"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
@@ -172,5 +174,44 @@ func TestARepeatedCommandMovesWorkersToTheNewEndpoint(t *testing.T) {
 		if diff := l.ConfigDiff(t); diff != "" {
 			t.Errorf("the worker has config drift:\n%s", diff)
 		}
+	})
+}
+
+func TestACancelledRecoveryIsOfferedAgainWithItsWorkers(t *testing.T) {
+	inCluster(t, balancedFile, func(t *testing.T, l *lab) {
+		order := client.NewServers{Cluster: "prod", Type: "cpx22", Locations: []string{"fsn1"}, Workers: 1}
+		order.Agreed = managetest.OK(l.Cloud.Quote(t.Context(), order))(t).Monthly
+		l.wait(managetest.OK(l.Cloud.Create(t.Context(), "test", order))(t).Operation.ID, fleet.Succeeded)
+		options := l.backUp()
+		l.deleteAtHetzner(plane, "prod-worker-1")
+		id := l.start(options)
+		l.WaitForReason(t, id, "to be created")
+		l.pass(3 * time.Minute)
+		managetest.Must(t, l.Ops.Cancel(t.Context(), "test", id))
+		l.wait(id, fleet.Cancelled)
+
+		managetest.Must(t, l.Reconciler.CheckClusters(t.Context()))
+		causes := managetest.OK(manage.LoadCauses(t.Context(), l.Store, l.ClusterRecord(t).ID))(t)
+		if !strings.Contains(fmt.Sprint(causes), "cluster recover prod --identity") {
+			t.Errorf("no incident offers the recovery: %+v", causes)
+		}
+		l.wait(l.start(options), fleet.Succeeded)
+		l.wantNodes("prod-control-plane-2", "prod-worker-2")
+	})
+}
+
+func TestAnOutageOfHetznerOnlyDelaysARecovery(t *testing.T) {
+	inCluster(t, balancedFile, func(t *testing.T, l *lab) {
+		options := l.backUp()
+		l.deleteAtHetzner(plane)
+		id := l.start(options)
+		for len(l.ledger()) < 2 {
+			time.Sleep(10 * time.Millisecond)
+		}
+		l.Sim.Cloud.Inject(hetzner.Fault{Method: "GET", Path: "/servers/*", Status: 503, Times: -1})
+		l.pass(10 * time.Minute)
+		l.Sim.Cloud.ClearFaults()
+		l.wait(id, fleet.Succeeded)
+		l.wantLedger("control-plane-1-", "control-plane-2")
 	})
 }

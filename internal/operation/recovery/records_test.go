@@ -114,6 +114,9 @@ func TestOrphanDeleteNeedsEveryClustersAnswer(t *testing.T) {
 		wantRefused(t, l.deleteOrphan("network", "prod"), "")
 		l.Machine(t, plane).CutPower()
 		wantRefused(t, l.deleteOrphan("volume", volume, true), fleet.CodeAPIUnreachable)
+		if list := managetest.OK(l.Orphans.List(t.Context(), client.LeftoverFilter{}))(t); !slices.Equal(list.Unreachable, []string{"prod"}) {
+			t.Errorf("the list looks complete: %+v", list)
+		}
 
 		l.wait(l.Start(t, verb.DestroyCluster, "prod", `{"yes": true, "deleteRecord": true}`).ID, fleet.Succeeded)
 		l.apply(files("kind: Cluster\nname: other\ncloud:\n  controlPlanes: {type: cpx22, locations: [fsn1], count: 1}\n"))

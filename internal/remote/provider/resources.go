@@ -3,6 +3,7 @@ package provider
 import (
 	"context"
 	"strings"
+	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -59,10 +60,11 @@ type Resource struct {
 	Monthly  fleet.Price // zero if the provider names none
 
 	Labels    map[string]string
-	Protected bool     // against deletion
-	Balancers []string // IDs of the load balancers that use a network or a certificate
-	Zone      string   // of a network or a load balancer
-	Address   string   // of a load balancer
+	Protected bool      // against deletion
+	Balancers []string  // IDs of the load balancers that use a network or a certificate
+	Zone      string    // of a network or a load balancer
+	Address   string    // of a load balancer
+	CreatedAt time.Time `json:"-"` // of a load balancer
 }
 
 // Title returns the kind and the name: "load balancer prod-api".

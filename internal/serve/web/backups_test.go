@@ -104,7 +104,10 @@ func (l *lab) seedBackupPages(t testing.TB, c fleet.Cluster) []string {
 		Drill: fleet.Drill{Result: fleet.DrillNotStarted, Reason: "registry.example.com/etcd:v3.6.8 cannot pull"},
 	}))
 	at := "/clusters/" + c.ID
-	return []string{"/clusters/empty/backup", at + "/backup", at + "/backup-plan", at + "/backup-key", at + "/restore-test", at + "/restore-test/last"}
+	return []string{
+		"/clusters/empty/backup", at + "/backup", at + "/backup-plan", at + "/backup-key", at + "/restore-test", at + "/restore-test/last",
+		at + "/restore-backup", "/clusters/empty/restore-backup",
+	}
 }
 
 func assertErrorAt(t *testing.T, p *parsedPage, fieldID, words string) {

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hetznercloud/hcloud-go/v2/hcloud/schema"
+
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -41,7 +43,23 @@ func (l *lab) seedCloudPages(t testing.TB) []string {
 		return nil
 	}))
 	l.leaveServerOver(t, "prod-worker-77")
-	return []string{"/servers/create", "/servers/create?new=true", "/orders", "/clusters/prod/workers?group=" + g.Name, "/accounts?ask=now"}
+	return []string{
+		"/servers/create", "/servers/create?new=true", "/orders", "/clusters/prod/workers?group=" + g.Name, "/accounts?ask=now",
+		fmt.Sprintf("/accounts/%s/leftovers/%d/delete?kind=volume", account.ID, l.leaveVolumeOver(t, "pvc-left")),
+	}
+}
+
+// leaveVolumeOver creates a detached volume with the labels of a deleted cluster, and returns its ID.
+func (l *lab) leaveVolumeOver(t testing.TB, name string) int64 {
+	t.Helper()
+	manager, err := l.store.ManagerID(t.Context())
+	must(t, err)
+	var created schema.VolumeCreateResponse
+	request := schema.VolumeCreateRequest{
+		Name: name, Size: 10, Location: &schema.IDOrName{Name: "fsn1"}, Labels: new(provider.ClusterLabels(manager, fleet.NewID())),
+	}
+	must(t, l.sim.Cloud.Call(cloudToken, "POST", "/volumes", request, &created))
+	return created.Volume.ID
 }
 
 // leaveServerOver creates a server with the manager's labels and no order, as a restored database finds it.

@@ -160,6 +160,7 @@ func TestPagesFollowServersFromTheirOrderToTheirDeletion(t *testing.T) {
 	l.sim.Cloud.SetLimits(cloudToken, hetzner.Limits{})
 	l.leaveServerOver(t, "forgotten")
 	must(t, l.nodes.Reconciler.SyncAll(t.Context()))
+	l.nodes.WaitBooted(t, "forgotten") // until then it may be a node
 	p = l.get(t, "/accounts?ask=now", http.StatusOK)
 	p.assertText(t, "forgotten", "has no order for it", "5.99 EUR net")
 	l.submit(t, p, p.actionEndingIn(t, "/take-over"), nil, http.StatusOK).assertText(t, "Adopted forgotten")

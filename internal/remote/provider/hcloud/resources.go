@@ -161,7 +161,7 @@ func balancerResource(b *hcloud.LoadBalancer) provider.Resource {
 	return provider.Resource{
 		Kind: provider.Balancer, ID: converted.ID, Name: b.Name, Detail: b.LoadBalancerType.Name,
 		Location: nameOfLocation(b.Location), Zone: converted.Zone, Address: converted.Address,
-		Targets: resolveTargets(b.Targets), Labels: b.Labels, Protected: b.Protection.Delete,
+		Targets: resolveTargets(b.Targets), Labels: b.Labels, Protected: b.Protection.Delete, CreatedAt: b.Created,
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"net/http"
+	"net/url"
 	"slices"
 	"time"
 
@@ -30,13 +31,24 @@ func (s *Site) loadRestoreForm(r *http.Request) (restoreForm, error) {
 	return f, err
 }
 
+// recoverOptions returns the options in r's query that a remedy has filled in.
+func recoverOptions(r *http.Request) url.Values {
+	options := url.Values{}
+	for _, o := range verb.Recover.OptionList() {
+		if value := r.URL.Query().Get(o.Name); value != "" {
+			options.Set(o.Name, value)
+		}
+	}
+	return options
+}
+
 // LoadRestoreBackupPage loads the page that asks for the key of a backup, before the plan of the recovery.
 func (s *Site) LoadRestoreBackupPage(r *http.Request) (page.View, error) {
 	f, err := s.loadRestoreForm(r)
 	if err != nil {
 		return page.View{}, err
 	}
-	c, query := f.Cluster, r.URL.Query()
+	c, query := f.Cluster, recoverOptions(r)
 	if f.Backup.ID != "" {
 		query.Set("backup", f.Backup.ID) // a newer one may appear meanwhile
 	}
@@ -67,8 +79,7 @@ func (s *Site) RestoreBackup(w http.ResponseWriter, r *http.Request) error {
 		return s.RejectForm(w, r, s.LoadRestoreBackupPage, err)
 	}
 
-	options := r.URL.Query()
-	options.Del("backup")
+	options := recoverOptions(r)
 	options.Set("snapshot", stored.ID)
 	s.DeleteSentForm(r)
 	http.Redirect(w, r, page.ActionURL(verb.Recover, f.Cluster.ID, options), http.StatusSeeOther)
