@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"math/rand/v2"
+	"reflect"
 	"testing"
 	"testing/iotest"
 	"time"
@@ -31,7 +32,7 @@ func TestASnapshotOfEtcdIsKeptForAWhile(t *testing.T) {
 			t.Error("a snapshot that was cut off was kept")
 		}
 		all := must(s.EtcdSnapshots(t.Context(), c.ID))(t)
-		if len(all) != 1 || all[0] != stored || stored.Size != int64(len(data)) || stored.Revision != 7 || !stored.HasChecksum {
+		if len(all) != 1 || !reflect.DeepEqual(all[0], stored) || stored.Size != int64(len(data)) || stored.Revision != 7 || !stored.HasChecksum {
 			t.Fatalf("there are %+v, kept was %+v", all, stored)
 		}
 

@@ -31,5 +31,5 @@ type TakeOwnershipOptions struct {
 
 // Predecessor is embedded in the options of operations that take over from another manager.
 type Predecessor struct {
-	PredecessorStopped bool `json:"predecessorStopped,omitempty" doc:"confirm that the previous manager is stopped for good" label:"The previous manager is stopped"`
+	PredecessorStopped bool `json:"predecessorStopped,omitempty" doc:"confirm that the old manager is stopped" label:"Old manager stopped"`
 }

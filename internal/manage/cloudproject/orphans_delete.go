@@ -105,7 +105,8 @@ func (p *Project) checkDeletable(
 			WithHint("find the cause: %s. If the cluster is no longer needed: %s",
 				fleet.Command("cluster health", owner.Name), fleet.Command("down", owner.Name))
 	case !use.isOrphaned(r), r.Kind == provider.CloudNetwork && len(r.Targets)+len(r.Balancers) > 0:
-		return owner, refuse("a server or a load balancer still uses it").WithHint("delete those first: %s", fleet.Command("account leftovers", ""))
+		return owner, refuse("a server or a load balancer still uses it").
+			WithHint("delete those first: %s", fleet.Command("account leftovers", ""))
 	case use.claims.describeDoubt(r) != "" && !ignoreUnreachable:
 		return owner, refuse(use.claims.describeDoubt(r)).WithCause(fleet.Cause{Code: fleet.CodeAPIUnreachable}).
 			WithHint("try again when it responds. If you are sure that it does not use it: %s",

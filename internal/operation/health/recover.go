@@ -15,7 +15,8 @@ func recoveryFaults(ctx context.Context, r *operation.Runner, c fleet.Cluster) (
 	if isRebuilding, err := r.Store.IsRebuilding(ctx, c); err != nil || !isRebuilding {
 		return nil, err
 	}
-	if active, err := r.Store.Operations(ctx, store.OperationFilter{ClusterID: c.ID, Kind: verb.Recover.Kind, Active: true}); err != nil || len(active) > 0 {
+	active, err := r.Store.Operations(ctx, store.OperationFilter{ClusterID: c.ID, Kind: verb.Recover.Kind, Active: true})
+	if err != nil || len(active) > 0 {
 		return nil, err
 	}
 	return []fleet.Fault{{

@@ -68,7 +68,8 @@ func (rc *recoverer) correctVolumesOf(
 		return nil, err
 	}
 
-	for _, v := range lists.Filter(resources, func(r provider.Resource) bool { return r.Kind == provider.Volume && slices.Contains(claimed, r.ID) }) {
+	isClaimed := func(r provider.Resource) bool { return r.Kind == provider.Volume && slices.Contains(claimed, r.ID) }
+	for _, v := range lists.Filter(resources, isClaimed) {
 		found = append(found, v.ID)
 		if err := rc.relabel(ctx, t, p, v); err != nil {
 			return nil, err
@@ -176,8 +177,10 @@ func reportNewBalancers(ctx context.Context, t task, k *kube.Cluster, p *cloudpr
 	}
 	resources, err := p.Driver.Resources(ctx)
 	for _, r := range resources {
-		if service, isClaimed := claimed.Services[r.Labels[provider.ServiceLabel]]; isClaimed && r.CreatedAt.After(t.run.Operation().CreatedAt) {
-			t.run.Warn(ctx, "Service %s has a new load balancer at %s, for %s per month. Update its DNS records", service.Name, r.Address, r.Monthly)
+		service, isClaimed := claimed.Services[r.Labels[provider.ServiceLabel]]
+		if isClaimed && r.CreatedAt.After(t.run.Operation().CreatedAt) {
+			t.run.Warn(ctx, "Service %s has a new load balancer at %s, for %s per month. Update its DNS records",
+				service.Name, r.Address, r.Monthly)
 			t.run.SetOutcome("Recovered, Service " + service.Name + " has a new address")
 		}
 	}

@@ -98,7 +98,8 @@ func (p *plan) describeLost(out *client.ResourcePlan) {
 		out.Rows = append(out.Rows, row)
 	}
 	if len(out.Consent.Delete) > 0 {
-		out.Warnings = append(out.Warnings, "Servers are deleted only after the recovery has succeeded. Their disks may be newer than the backup.")
+		out.Warnings = append(out.Warnings,
+			"Servers are deleted only after the recovery has succeeded. Their disks may be newer than the backup.")
 	}
 	if len(kept) > 0 {
 		out.Warnings = append(out.Warnings, "These servers keep their disks, which may be newer than the backup, and are still billed: "+

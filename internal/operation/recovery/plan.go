@@ -199,7 +199,8 @@ func (p *plan) add(s suspect, f fate) error {
 func (rc *recoverer) planNamed(ctx context.Context, p *plan) error {
 	c, options := p.req.Cluster, p.req.Options
 	if options.With != "" && options.Type+options.Location != "" {
-		return fleet.Errorf(fleet.Invalid, "--with orders no control plane, so it conflicts with --type and --location").WithHint("omit one of them")
+		return fleet.Errorf(fleet.Invalid, "--with orders no control plane, so it conflicts with --type and --location").
+			WithHint("omit one of them")
 	}
 	for _, s := range p.successors {
 		if !s.isOrdered {

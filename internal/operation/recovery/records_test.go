@@ -40,7 +40,8 @@ func TestAnExistingDuplicateIsAFaultThatLeaveResolves(t *testing.T) {
 		order.Agreed = managetest.OK(l.Cloud.Quote(ctx, order))(t).Monthly
 		managetest.OK(l.Cloud.Create(ctx, "test", order))(t)
 		l.settle()
-		stage := managetest.OK(l.Manager.CreateCluster(ctx, "test", client.NewCluster{Name: "stage", Endpoint: c.Endpoint, Secrets: string(c.Secrets)}))(t)
+		clone := client.NewCluster{Name: "stage", Endpoint: c.Endpoint, Secrets: string(c.Secrets)}
+		stage := managetest.OK(l.Manager.CreateCluster(ctx, "test", clone))(t)
 		stray := l.Server(t, "prod-control-plane-3")
 		l.moveRecord(stray, stage)
 		l.settle()
