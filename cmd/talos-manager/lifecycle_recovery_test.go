@@ -203,7 +203,8 @@ func (c *clusterModel) followTalosconfigWarning() {
 	if slices.ContainsFunc(c.nodes(), admitsUser) || !isWarned() {
 		c.t.Fatal("want a closed Talos API, and a warning")
 	}
-	c.change(c.allNodes("a rule for the user", admitsUser), "firewall", "enable", c.name, "--talos-cidr", "203.0.113.0/24", "--wait")
+	c.change(c.allNodes("a rule for the user", admitsUser),
+		"firewall", "enable", c.name, "--talos-cidr", "203.0.113.0/24", "--yes", "--wait")
 	if isWarned() {
 		c.t.Error("the warning stays")
 	}

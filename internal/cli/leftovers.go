@@ -96,9 +96,9 @@ func leftoverProblems(l client.Leftovers) error {
 
 // findLeftover finds a resource by NAME, or by KIND/NAME if several have the name.
 func findLeftover(l client.Leftovers, ref string, onlyServers bool) (client.Leftover, error) {
-	noun := "resource"
-	if onlyServers {
-		noun = "server"
+	notFound := "no orphaned server named %q"
+	if !onlyServers {
+		notFound += ", nor any other such resource"
 	}
 	found := lists.Filter(l.Items, func(item client.Leftover) bool {
 		return (item.Name == ref || item.Kind+"/"+item.Name == ref) && (item.IsServer() || !onlyServers)
@@ -113,7 +113,7 @@ func findLeftover(l client.Leftovers, ref string, onlyServers bool) (client.Left
 		return client.Leftover{}, fleet.Errorf(fleet.Unavailable, "cannot tell whether %q is orphaned: %s did not answer", ref, fleet.JoinAnd(l.Unreachable)).
 			WithHint("try again when it responds")
 	case len(found) == 0:
-		return client.Leftover{}, fleet.Errorf(fleet.NotFound, "no orphaned %s named %q", noun, ref).
+		return client.Leftover{}, fleet.Errorf(fleet.NotFound, notFound, ref).
 			WithHint("list them: %s", fleet.Command("account leftovers", ""))
 	case len(found) > 1 && found[0].Account == found[1].Account:
 		return client.Leftover{}, &term.UsageError{

@@ -135,6 +135,9 @@ func TestARecoveryReportsAKubeletThatWasNotRestarted(t *testing.T) {
 		}
 		l.Machine(t, "worker-1").CutPower()
 		op := l.Start(t, verb.Recover, "prod", `{"yes": true, "rollBack": true, "snapshot": "`+snapshot.ID+`"}`)
-		l.WantOutcome(t, op.ID, "Recovered, not all kubelets restarted")
+		if op = l.WaitSuccess(t, op.ID); op.Outcome == "" {
+			t.Error("it reports a plain success")
+		}
+		l.WantLog(t, op, "the kubelet on worker-1 was not restarted")
 	})
 }

@@ -43,6 +43,9 @@ func TestVerbsAndDefinitionsAgree(t *testing.T) {
 		if !slices.Contains(verb.Kinds(), w.Kind) || w.Title == "" || w.ProgressTitle == "" || w.Noun == "" {
 			t.Errorf("%s is not described", w.Kind)
 		}
+		if w.Kind == verb.Recover.Kind { // its steps depend on its plan, so its own tests check their names
+			continue
+		}
 		var steps []string
 		if w.Kind == verb.Install.Kind {
 			steps = []string{verb.ApprovalStep}

@@ -85,7 +85,7 @@ func TestARetryNeverRestoresAgain(t *testing.T) {
 		m.SetFaults(func(f *world.Faults) { f.TalosBootHangs = false })
 		m.Reset()
 		l.Retry(t, id)
-		l.wait(id, fleet.Succeeded)
+		wantCancelEffects(t, l.wait(id, fleet.Succeeded))
 		l.wantConfigMaps("before", "since")
 	})
 }

@@ -221,3 +221,14 @@ func (l *lab) wantLedger(want ...string) {
 		l.t.Fatalf("the project has had %q, want %q", got, want)
 	}
 }
+
+// wantCancelEffects checks that the verb describes the cancellation of an operation before and after etcd has started.
+func wantCancelEffects(t *testing.T, op fleet.Operation) {
+	t.Helper()
+	found := lists.Filter(verb.Recover.CancelEffects, func(e verb.CancelEffect) bool {
+		return slices.ContainsFunc(op.Steps, func(s fleet.OperationStep) bool { return slices.Contains(e.Steps, s.Name) })
+	})
+	if len(found) != 2 {
+		t.Errorf("its steps have these effects: %+v", found)
+	}
+}

@@ -147,7 +147,10 @@ func (rc *recoverer) labelNodes(ctx context.Context, t task) error {
 	}
 	servers = lists.Filter(servers, func(s fleet.Server) bool { return s.IsNode() && !s.IsLost() })
 	answers := make([]bool, len(servers)) // the snapshot may call a dead node Ready
-	operation.ForEachParallel(len(servers), func(i int) { answers[i] = rc.runner.RunsAsNode(ctx, servers[i]) })
+	operation.ForEachParallel(len(servers), func(i int) {
+		_, err := rc.runner.BootID(ctx, servers[i])
+		answers[i] = err == nil
+	})
 	return rc.withKubernetes(ctx, t, func(k *kube.Cluster, nodes []kube.Node) error {
 		if err := rc.runner.SetProviderIDs(ctx, k, t.Cluster.ID, nodes...); err != nil {
 			return err

@@ -55,7 +55,7 @@ func TestAPlanNeedsABackupAndConsent(t *testing.T) {
 		}
 		op, err := l.Ops.StartPreviewed(t.Context(), "test", verb.Recover.Kind, "prod", l.encode(options), nil, preview.Losses...)
 		managetest.Must(t, err)
-		l.wait(op.ID, fleet.Succeeded)
+		wantCancelEffects(t, l.wait(op.ID, fleet.Succeeded))
 		l.wantLedger("control-plane-1", "control-plane-2")
 		if targets := l.Sim.Cloud.LoadBalancers(token)[0].Targets; len(targets) != 1 || targets[0].Server.ID == l.Machine(t, plane).Number {
 			t.Errorf("the load balancer has the targets %+v", targets)

@@ -114,8 +114,11 @@ const (
 )
 
 func (rc *recoverer) steps(run *workflow.Run) ([]workflow.Step, error) {
-	w, err := workKey.Get(run)
+	w, isSaved, err := workKey.Lookup(run)
 	plan := workflow.Step{Name: planStep, Do: operation.TypedStep(rc.runner, rc.saveWork), Timeout: stepTimeout}
+	if !isSaved && !isPastPlan(run.Operation()) { // an operation of an earlier release has no plan
+		return []workflow.Step{plan}, err
+	}
 	if w.Rebuild == nil {
 		return slices.Concat([]workflow.Step{plan}, rc.etcd.Wipe, []workflow.Step{rc.etcd.Start, rc.etcd.WaitForEtcd},
 			rc.finishSteps(w)), err
@@ -246,11 +249,15 @@ func (rc *recoverer) retryPoint(ctx context.Context, op fleet.Operation, s fleet
 	return "", []workflow.Edit{resumeKey.To(true), cloud.ResumeOrdersKey.To(true), refilledKey.Cleared(), reappliedKey.Cleared()}, nil
 }
 
+func isPastPlan(op fleet.Operation) bool {
+	return !slices.Contains([]string{"", verb.ApprovalStep, verb.ConfirmationStep, planStep}, op.Step) || op.State == fleet.Succeeded
+}
+
 // latestRecovery returns a cluster's last recovery that got past its plan, with its steps, or the zero value.
 func (rc *recoverer) latestRecovery(ctx context.Context, clusterID string) (fleet.Operation, error) {
 	all, err := rc.Store.Operations(ctx, store.OperationFilter{ClusterID: clusterID, Kind: verb.Recover.Kind})
 	for _, op := range all {
-		if !slices.Contains([]string{"", verb.ApprovalStep, verb.ConfirmationStep, planStep}, op.Step) || op.State == fleet.Succeeded {
+		if isPastPlan(op) {
 			return rc.Store.Operation(ctx, op.ID)
 		}
 	}

@@ -188,7 +188,7 @@ func (rc *recoverer) saveWork(ctx context.Context, run *workflow.Run, req reques
 			return fleet.Errorf(fleet.Refused, "nothing was changed: a control plane of %s answers again", req.Cluster.Name).
 				WithHint("see whether the cluster recovers: %s", fleet.Command("cluster health", req.Cluster.Name))
 		}
-		return workKey.Set(ctx, run, w)
+		return keepWork(ctx, run, w)
 	}
 
 	if err := p.checkConsent(req); err != nil {
@@ -202,6 +202,10 @@ func (rc *recoverer) saveWork(ctx context.Context, run *workflow.Run, req reques
 	if err := resumeInstalls(ctx, run); err != nil {
 		return err
 	}
+	return keepWork(ctx, run, w)
+}
+
+func keepWork(ctx context.Context, run *workflow.Run, w work) error {
 	if err := workKey.Set(ctx, run, w); err != nil {
 		return err
 	}

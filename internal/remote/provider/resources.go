@@ -64,7 +64,7 @@ type Resource struct {
 	Balancers []string  // IDs of the load balancers that use a network or a certificate
 	Zone      string    // of a network or a load balancer
 	Address   string    // of a load balancer
-	CreatedAt time.Time `json:"-"` // of a load balancer
+	CreatedAt time.Time // of a load balancer
 }
 
 // Title returns the kind and the name: "load balancer prod-api".
