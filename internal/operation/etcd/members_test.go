@@ -39,6 +39,6 @@ func TestAnEtcdMemberIsNotWiped(t *testing.T) {
 		l.SetState(t, "control-plane-2", fleet.Broken)
 		again("still has control-plane-2 as a member", "reset --graceful")
 		l.SetState(t, "control-plane-1", fleet.Known) // unassigned by force
-		again("has no control plane other than", "new cluster")
+		again("has no control plane other than", "cluster recover prod")
 	})
 }
