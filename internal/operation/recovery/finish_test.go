@@ -107,3 +107,13 @@ func TestARollBackNamesAServiceWithANewAddress(t *testing.T) {
 		l.WantLog(t, l.wait(l.start(options), fleet.Succeeded), "Service default/web has a new load balancer")
 	})
 }
+
+func TestARollBackNamesAnAddonThatTheRecordLacks(t *testing.T) {
+	inCluster(t, balancedFile+addons+pool, func(t *testing.T, l *lab) {
+		options := l.backUpForRollBack()
+		_, _, err := l.Manager.ChangeAddon(t.Context(), "test", "prod", client.AddonCSI, client.AddonChange{Action: client.AddonRemove})
+		managetest.Must(t, err)
+		l.settle()
+		l.WantLog(t, l.wait(l.start(options), fleet.Succeeded), "addon install prod "+client.AddonCSI)
+	})
+}

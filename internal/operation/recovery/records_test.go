@@ -64,6 +64,11 @@ func TestAnExistingDuplicateIsAFaultThatLeaveResolves(t *testing.T) {
 		if hasFault() {
 			t.Error("the fault stays")
 		}
+
+		l.moveRecord(l.Server(t, "prod-control-plane-2"), stage)
+		l.settle()
+		l.wait(l.Start(t, verb.Destroy, "prod-control-plane-2", `{"yes": true}`).ID, fleet.Succeeded)
+		l.WantMembers(t, plane)
 	})
 }
 
