@@ -8,7 +8,10 @@ mkdir -p "$bin"
 (cd tools/lint && go build -ldflags '-s -w' -o "$bin/" tool)
 
 # sources PATTERN lists files without Git, because an export has no history.
-sources() { find . \( -name '.?*' -o -name node_modules -o -path ./bin -o -path ./dist \) -prune -o -type f -name "$1" -print; }
+sources() {
+	find . \( -name '.?*' -o -name node_modules -o -path ./bin -o -path ./dist -o -path ./talos-manager-demo \) -prune \
+		-o -type f -name "$1" -print
+}
 
 echo "vet"
 go vet -tags e2e ./...
