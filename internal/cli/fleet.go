@@ -71,7 +71,8 @@ func (in *fleetInput) addFlags(cmd *cobra.Command) {
 	f.BoolVar(&in.request.Prune, "prune", false, "remove previously applied records that are no longer in the files")
 	f.BoolVar(&in.request.NextInstall, "next-install", false, "if a change would break a running node, save it for the node's next install")
 	f.StringSliceVar(&in.request.Remove, "allow-delete", nil, "servers that may be deleted: pool members, which then go first, and control planes that are replaced or powered off")
-	f.StringArrayVar(&in.backups, "from-backup", nil, "extracted backup whose secrets and versions complete its cluster's file (repeatable)")
+	f.StringArrayVar(&in.backups, "from-backup", nil,
+		"extracted backup whose secrets and versions complete its cluster's file (repeatable)")
 	must(cmd.MarkFlagFilename("file", "yaml", "yml", "json"))
 	must(cmd.MarkFlagDirname("from-backup"))
 }

@@ -54,7 +54,8 @@ its clusters have left. Delete other resources at Hetzner.`,
 	})
 	cmd.Flags().StringVar(&takeOver, "take-over", "", "adopt the server with this name at Hetzner, without changing it")
 	cmd.Flags().StringVar(&remove, "delete", "", "delete the resource with this name at Hetzner")
-	cmd.Flags().BoolVar(&ignoreUnreachable, "ignore-unreachable", false, "delete a volume or load balancer although another cluster cannot be asked")
+	cmd.Flags().BoolVar(&ignoreUnreachable, "ignore-unreachable", false,
+		"delete a volume or load balancer although another cluster cannot be asked")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
 	w.addFlags(cmd)
 	return cmd
@@ -110,7 +111,8 @@ func findLeftover(l client.Leftovers, ref string, onlyServers bool) (client.Left
 	case len(l.Problems) > 0:
 		return client.Leftover{}, leftoverProblems(l)
 	case len(found) == 0 && len(l.Unreachable) > 0 && !onlyServers:
-		return client.Leftover{}, fleet.Errorf(fleet.Unavailable, "cannot tell whether %q is orphaned: %s did not answer", ref, fleet.JoinAnd(l.Unreachable)).
+		return client.Leftover{}, fleet.Errorf(fleet.Unavailable, "cannot tell whether %q is orphaned: %s did not answer",
+			ref, fleet.JoinAnd(l.Unreachable)).
 			WithHint("try again when it responds")
 	case len(found) == 0:
 		return client.Leftover{}, fleet.Errorf(fleet.NotFound, notFound, ref).
@@ -120,7 +122,9 @@ func findLeftover(l client.Leftovers, ref string, onlyServers bool) (client.Left
 			Text: fmt.Sprintf("%d resources are named %q", len(found), ref), Hint: "add its kind, as in " + found[0].Kind + "/" + ref,
 		}
 	case len(found) > 1:
-		return client.Leftover{}, &term.UsageError{Text: fmt.Sprintf("%d accounts have a resource named %q", len(found), ref), Hint: "specify the account"}
+		return client.Leftover{}, &term.UsageError{
+			Text: fmt.Sprintf("%d accounts have a resource named %q", len(found), ref), Hint: "specify the account",
+		}
 	}
 	return found[0], nil
 }
@@ -136,7 +140,8 @@ func (p *program) deleteLeftover(ctx context.Context, c *client.Client, r client
 	if err := p.ConfirmLoss(ctx, yes, what, func(typed string) error { return term.CheckTypedName(typed, r.Name) }); err != nil {
 		return err
 	}
-	err := c.DeleteLeftover(ctx, r.Account.ID, r.ID, client.LeftoverDeletion{Kind: r.Kind, Name: r.Name, IgnoreUnreachable: ignoreUnreachable})
+	request := client.LeftoverDeletion{Kind: r.Kind, Name: r.Name, IgnoreUnreachable: ignoreUnreachable}
+	err := c.DeleteLeftover(ctx, r.Account.ID, r.ID, request)
 	if err == nil {
 		p.Notef("%s deleted", r.Name)
 	}

@@ -64,7 +64,8 @@ func backupItem(cluster string, p fleet.Precautions) ChecklistItem {
 	case p.Plan.Interval == 0:
 		item.Done, item.Title, item.Meaning = true, cluster+" has a backup", "Backups run on demand."+noVolumes
 	default:
-		item.Done, item.Title, item.Meaning = true, cluster+" has a backup", "Backups run every "+fleet.FormatDuration(p.Plan.Interval)+"."+noVolumes
+		item.Done, item.Title = true, cluster+" has a backup"
+		item.Meaning = "Backups run every " + fleet.FormatDuration(p.Plan.Interval) + "." + noVolumes
 	}
 	return item
 }

@@ -147,7 +147,8 @@ func (st *fleetState) clone() *fleetState {
 	return &fleetState{
 		Records: st.Clone(), accounts: maps.Clone(st.accounts), servers: maps.Clone(st.servers), notifiers: maps.Clone(st.notifiers),
 		rules: slices.Clone(st.rules), policies: maps.Clone(st.policies), gates: maps.Clone(st.gates), backups: maps.Clone(st.backups),
-		firewalls: maps.Clone(st.firewalls), approvals: maps.Clone(st.approvals), groups: maps.Clone(st.groups), orderedByGroup: st.orderedByGroup, parts: maps.Clone(st.parts),
+		firewalls: maps.Clone(st.firewalls), approvals: maps.Clone(st.approvals), groups: maps.Clone(st.groups),
+		orderedByGroup: st.orderedByGroup, parts: maps.Clone(st.parts),
 		addons: maps.Clone(st.addons), specs: maps.Clone(st.specs), ordered: st.ordered, orderedNames: st.orderedNames,
 	}
 }

@@ -63,7 +63,7 @@ func (rc *recoverer) checkApplied(ctx context.Context, t task) error {
 	return err
 }
 
-// awaitAddons waits until the add-ons are ready, and names those that run without a record.
+// awaitAddons waits until the add-ons are ready, and reports unmanaged add-ons.
 func (rc *recoverer) awaitAddons(ctx context.Context, t task) error {
 	addons, err := rc.Store.AllAddons(ctx, t.Cluster.ID)
 	if err != nil {

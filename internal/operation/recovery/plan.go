@@ -140,7 +140,7 @@ func (rc *recoverer) checkIsAlone(ctx context.Context, c fleet.Cluster) error {
 	return err
 }
 
-// planLosses sorts the cluster's servers into those that are lost and those that stay.
+// planLosses classifies the cluster's servers as lost or surviving.
 func (rc *recoverer) planLosses(ctx context.Context, p *plan) error {
 	c := p.req.Cluster
 	suspects, err := rc.findSuspects(ctx, c, p.snapshot)

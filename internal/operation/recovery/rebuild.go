@@ -64,7 +64,7 @@ func (rc *recoverer) fence(ctx context.Context, t task) error {
 	return rc.markDown(ctx, t)
 }
 
-// checkStillGone refuses to continue once a lost server is back.
+// checkStillGone refuses to continue once a lost server is back, and waits while nobody can tell.
 func (rc *recoverer) checkStillGone(ctx context.Context, t task) error {
 	for _, l := range t.Rebuild.Lost {
 		s, err := rc.Store.Server(ctx, l.ID)
@@ -79,6 +79,11 @@ func (rc *recoverer) checkStillGone(ctx context.Context, t task) error {
 			continue
 		}
 		login := rc.tryLogin(ctx, t.Cluster, s)
+		providerIsSilent := err != nil && fleet.KindOf(err) != fleet.NotFound
+		if providerIsSilent && login == fleet.ProbeUnknown {
+			return rc.WaitAtMost("the provider to confirm that "+s.Name+" is still off", pollInterval, readyTimeout).
+				WithHint("when it responds (%s): %s", err, operation.RetryCommand(t.run))
+		}
 		isUnproven := login == fleet.ProbeUnknown && power == fleet.PowerOn && !l.Reinstall
 		if isInstalling := l.Reinstall && s.State == fleet.Installing; isUnproven || login == fleet.ProbeYes && !isInstalling {
 			return fleet.Errorf(fleet.Refused, "%s was given up as lost, but is running again", s.Name).

@@ -215,3 +215,21 @@ func TestAnOutageOfHetznerOnlyDelaysARecovery(t *testing.T) {
 		l.wantLedger("control-plane-1-", "control-plane-2")
 	})
 }
+
+// The old control plane may have booted behind a firewall since the plan, and only Hetzner could tell.
+func TestEtcdIsNotRestoredWhileHetznerCannotConfirmTheLoss(t *testing.T) {
+	inCluster(t, balancedFile, func(t *testing.T, l *lab) {
+		options, old := l.backUp(), l.Machine(t, plane)
+		old.CutPower()
+		id := l.start(options)
+		l.WaitForReason(t, id, "to be created")
+		l.Sim.Cloud.Inject(hetzner.Fault{Method: "GET", Path: fmt.Sprint("/servers/", old.Number), Status: 503, Times: -1})
+		if op := l.wait(id, fleet.Failed); op.Step != "add control planes" {
+			t.Fatalf("it has reached the step %q", op.Step)
+		}
+
+		l.Sim.Cloud.ClearFaults()
+		l.Retry(t, id)
+		l.wait(id, fleet.Succeeded)
+	})
+}

@@ -25,7 +25,7 @@ func (s *Site) LoadDeleteLeftoverPage(r *http.Request) (page.View, error) {
 	}), nil
 }
 
-// findLeftover returns the resource with the ID in r's path, among those that match.
+// findLeftover returns the matching orphaned resource with the ID in r's path.
 func (s *Site) findLeftover(r *http.Request, matches func(client.Leftover) bool) (client.Leftover, error) {
 	all, err := s.Orphans.List(r.Context(), client.LeftoverFilter{Account: r.PathValue("ref")})
 	if err != nil {
